@@ -143,6 +143,9 @@ func (m *Member) Stalled() error {
 // CutOff returns an error while this voter cannot dial its leader. It may still replicate, but cannot renew leases.
 func (m *Member) CutOff() error { return m.service.CutOff() }
 
+// Removed reports whether this member was removed from a cluster that carries on without it. It is about to stop.
+func (m *Member) Removed() bool { return m.leadership.Removed() }
+
 // Uncommitted returns an error while writes time out, although there is a leader.
 func (m *Member) Uncommitted() error { return m.service.Uncommitted() }
 

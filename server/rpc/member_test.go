@@ -48,8 +48,9 @@ type testMember struct {
 	in      *mailbox.Mailbox[apply.Message]
 	done    chan struct{}
 
-	leader atomic.Uint64
-	quota  atomic.Int64
+	removed atomic.Bool
+	leader  atomic.Uint64
+	quota   atomic.Int64
 	// answering is the cluster that answers at the URLs of a member to be, 0 for nobody.
 	answering uint64
 	// promoting is called by AskPromote.
@@ -191,6 +192,8 @@ func (m *testMember) submit(
 func (m *testMember) Turn(user, from string, _ []byte) (who string, weight int64) {
 	return cmp.Or(user, from), 0
 }
+
+func (m *testMember) Removed() bool { return m.removed.Load() }
 
 func (m *testMember) Propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
 	called(&m.proposing)

@@ -55,8 +55,10 @@ func impairedServer(t *testing.T, cause string, othersServe bool) *testServer {
 		s.m.raiseFence()
 	case "full":
 		s.m.fillVolume()
-	case "unready":
+	case "unready", "leaderless":
 		s.m.leader.Store(0)
+	case "removed":
+		s.m.removed.Store(true)
 	}
 	return s
 }

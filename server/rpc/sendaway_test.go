@@ -36,7 +36,7 @@ func behindOneAddress(t *testing.T, first, later *testServer) (*clientv3.Client,
 }
 
 func TestGoClientWithOneAddressLeavesAMemberThatCannotServe(t *testing.T) {
-	for _, cause := range []string{"fenced", "full", "unready", "no room for this write"} {
+	for _, cause := range []string{"fenced", "full", "unready", "removed", "no room for this write"} {
 		t.Run(cause, func(t *testing.T) {
 			t.Parallel()
 			impaired, healthy := impairedServer(t, cause, true), newServer(t)

@@ -22,8 +22,9 @@
 // # Other tests
 //
 // In TestThirdPartyClientsWorkThroughFaults, gRPC's libraries and Patroni share one cluster and one sequence of faults:
-// a rolling restart, a killed leader, and a member that cannot serve because its peers reject its certificate. The
-// remaining tests use etcd's Go client, or check how HAProxy treats a member.
+// a rolling restart, a killed leader, and a member that cannot serve because its peers reject its certificate.
+// TestClientsResumeAfterARollingRestart runs every client that resumes watches, on every path. The remaining tests use
+// etcd's Go client, or check how HAProxy treats a member.
 //
 // # Comparing with etcd
 //

@@ -77,6 +77,7 @@ type Controller struct {
 	cfg        Config
 	leaderLost worker.Signal
 	committed  atomic.Uint64 // the commit index a heartbeat ago; written by RunStepDown while this member leads
+	removed    atomic.Bool   // written by RunRemoval
 }
 
 // New returns a Controller for the member env.

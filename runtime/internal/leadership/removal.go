@@ -24,6 +24,7 @@ func (c *Controller) RunRemoval(ctx context.Context) error {
 	if err := worker.Await(ctx, c.env, c.cfg.Removed); err != nil {
 		return err
 	}
+	c.removed.Store(true)
 	c.env.Log.Warn("data-dir used by this member must be removed")
 	warned := false
 	for wait := removedGrace; ; wait = removedPoll {
@@ -42,6 +43,9 @@ func (c *Controller) RunRemoval(ctx context.Context) error {
 		}
 	}
 }
+
+// Removed reports whether this member was removed from a cluster that carries on without it. It is about to exit.
+func (c *Controller) Removed() bool { return c.removed.Load() && c.removalKnown() }
 
 // removalKnown reports whether a peer knows of this member's removal: the peer leads, or has rejected this member.
 func (c *Controller) removalKnown() bool {

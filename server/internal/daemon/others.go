@@ -37,8 +37,9 @@ func (d *Daemon) clientDialTLS() *tls.Config {
 }
 
 // servedElsewhere reports whether there is evidence that other members serve clients: this one is connected to a
-// leader, or has found a member that is ready.
+// leader, has found a member that is ready, or was removed by them.
 func (d *Daemon) servedElsewhere() bool {
 	leader := d.member.Leader()
-	return leader != 0 && leader != d.member.MemberID() && !d.member.ActiveSince(leader).IsZero() || d.others.Serving()
+	connected := leader != 0 && leader != d.member.MemberID() && !d.member.ActiveSince(leader).IsZero()
+	return connected || d.others.Serving() || d.member.Removed()
 }

@@ -14,6 +14,7 @@ type Class uint16
 const (
 	Write      Class = 1 << iota // the safe default for a new RPC
 	Read                         // a read or stream that clientv3 repeats after any Unavailable
+	rangeRead                    // a linearizable Range, which is a Read that needs a leader
 	query                        // changes nothing, but clientv3 treats it as a write
 	staleRead                    // a serializable Read
 	staleQuery                   // a serializable query
@@ -27,8 +28,8 @@ const (
 	NeedsLeader
 
 	stale   = staleRead | staleQuery
-	retried = Read | staleRead | listing
-	data    = Write | Read | query | stale | listing | login
+	retried = Read | rangeRead | staleRead | listing
+	data    = Write | Read | rangeRead | query | stale | listing | login
 )
 
 // ClassOf returns the class of a gRPC method.
@@ -43,7 +44,9 @@ func ClassOf(method string) Class {
 		return local
 	case pb.KV_RangeStream_FullMethodName, pb.Cluster_MemberList_FullMethodName:
 		return listing
-	case pb.KV_Range_FullMethodName, pb.Watch_Watch_FullMethodName, electionpb.Election_Observe_FullMethodName,
+	case pb.KV_Range_FullMethodName:
+		return rangeRead
+	case pb.Watch_Watch_FullMethodName, electionpb.Election_Observe_FullMethodName,
 		pb.Lease_LeaseKeepAlive_FullMethodName, pb.Lease_LeaseTimeToLive_FullMethodName,
 		pb.Lease_LeaseLeases_FullMethodName, pb.Auth_UserGet_FullMethodName, pb.Auth_UserList_FullMethodName,
 		pb.Auth_RoleGet_FullMethodName, pb.Auth_RoleList_FullMethodName:
@@ -59,10 +62,10 @@ func ClassOf(method string) Class {
 // ReadOnly narrows the class of Range or Txn for a request that changes nothing.
 func (c Class) ReadOnly(serializable bool) Class {
 	switch {
-	case c == Read && serializable:
+	case c == rangeRead && serializable:
 		return staleRead
-	case c == Read:
-		return Read
+	case c == rangeRead:
+		return rangeRead
 	case serializable:
 		return staleQuery
 	}

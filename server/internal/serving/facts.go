@@ -21,6 +21,7 @@ type (
 	fenceable     interface{ Fenced() error }
 	fenceNotifier interface{ FenceChanged() <-chan struct{} }
 	spaceLimited  interface{ KeepingUp() context.Context }
+	removable     interface{ Removed() bool }
 	monitored     interface {
 		CutOff() error
 		Uncommitted() error
@@ -38,6 +39,7 @@ type FullMember interface {
 	fenceable
 	fenceNotifier
 	spaceLimited
+	removable
 	monitored
 	restartable
 }
@@ -54,6 +56,7 @@ type Facts struct {
 	fenced    func() error
 	keepingUp func() context.Context
 	notReady  func() bool
+	removed   func() bool
 	defrags   atomic.Int64 // written by State.Defragment
 }
 
@@ -61,7 +64,7 @@ type Facts struct {
 func FactsOf(m Member) *Facts {
 	f := &Facts{
 		member: m, fenced: func() error { return nil }, keepingUp: context.Background,
-		notReady: func() bool { return false },
+		notReady: func() bool { return false }, removed: func() bool { return false },
 	}
 	f.monitor, _ = m.(monitored)
 	if m, ok := m.(fenceable); ok {
@@ -69,6 +72,9 @@ func FactsOf(m Member) *Facts {
 	}
 	if m, ok := m.(spaceLimited); ok {
 		f.keepingUp = m.KeepingUp
+	}
+	if m, ok := m.(removable); ok {
+		f.removed = m.Removed
 	}
 	if m, ok := m.(restartable); ok {
 		f.notReady = func() bool { return closed(m.Isolated()) && !closed(m.Ready()) }
@@ -98,6 +104,8 @@ func (f *Facts) Err(c Cause) error {
 		return runtime.ErrOutOfSpace
 	case c == NotReady && f.notReady():
 		return ErrNotReady
+	case c == Removed && f.removed():
+		return runtime.ErrRemoved
 	case c == CutOff && f.monitor != nil:
 		return f.monitor.CutOff()
 	case c == Uncommitted && f.monitor != nil:

@@ -16,13 +16,14 @@ var rewrite = flag.Bool("rewrite", false, "write the table to the manual")
 
 func describeCalls(t *testing.T, classes Class) string {
 	text, ok := map[Class]string{
-		0:                               "",
-		data | local:                    "All access to data",
-		data &^ stale:                   "Writes, linearizable reads, streams, logins",
-		stale:                           "Serializable reads",
-		Write | Read | query | transfer: "Writes, linearizable reads, streams, `move-leader`",
-		stale | listing | login:         "Serializable reads, logins",
-		NeedsLeader:                     "Calls that require one",
+		0:             "",
+		data | local:  "All access to data",
+		data &^ stale: "Writes, linearizable reads, streams, logins",
+		stale:         "Serializable reads",
+		Write | Read | rangeRead | query | transfer: "Writes, linearizable reads, streams, `move-leader`",
+		Write | rangeRead | query | login:           "Writes, linearizable reads, logins",
+		stale | listing | login:                     "Serializable reads, logins",
+		NeedsLeader:                                 "Calls that require one",
 	}[classes]
 	if !ok {
 		t.Fatalf("describe the classes %b for the manual", classes)
@@ -53,14 +54,18 @@ func TestManualHasTheTable(t *testing.T) {
 	for c, name := range [causeCount]string{
 		Fenced: "[Fenced](damage.md#fencing)", Stalled: "Stalled disk", NoLeader: "No leader",
 		OutOfSpace: "[Full volume](capacity.md#the-reserve)", NotReady: "Cannot rejoin",
-		CutOff: "Cannot dial the leader", Uncommitted: "Nothing commits", Defragmenting: "`StopGRPCServiceOnDefrag`",
+		Removed: "Removed", CutOff: "Cannot dial the leader", Uncommitted: "Nothing commits", Defragmenting: "`StopGRPCServiceOnDefrag`",
 	} {
 		e, text := table[c], ""
 		if e.named != nil {
 			text = "`" + strings.TrimPrefix(status.Convert(e.named).Message(), "etcdserver: ") + "`"
 		}
+		whileOthersServe := describeCalls(t, e.leftToOthers)
+		if e.deflects != 0 {
+			whileOthersServe = describeCalls(t, e.deflects) + "‡"
+		}
 		want += strings.ReplaceAll(fmt.Sprintf("| %s | %s | %s | %s | %s |\n", name,
-			describeCalls(t, cmp.Or(e.refuses, e.ends)), describeCalls(t, e.leftToOthers), text,
+			describeCalls(t, cmp.Or(e.refuses, e.ends)), whileOthersServe, text,
 			describeChecks(Cause(c))), "  ", " ")
 	}
 	text, err := os.ReadFile(page)

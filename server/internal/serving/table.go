@@ -5,6 +5,9 @@
 //
 // Where a Sluice member refuses calls, an etcd member has usually exited or accepts no connections, so clients avoid
 // it. Sluice stays reachable for diagnosis. Its errors are therefore chosen so that clientv3 repeats the call.
+//
+// A member without a leader is different: in etcd, its calls wait, and succeed if a leader appears. So it refuses a
+// call only a few times, which is enough for clientv3 to try another endpoint, and then lets it wait.
 package serving
 
 //go:generate go test -run TestManualHasTheTable . -rewrite
@@ -26,6 +29,7 @@ const (
 	NoLeader
 	OutOfSpace
 	NotReady      // the member has not published itself through a quorum since its start
+	Removed       // and the other members know it
 	CutOff        // the member cannot dial its leader
 	Uncommitted   // too few voters store entries
 	Defragmenting // only with the feature gate StopGRPCServiceOnDefrag
@@ -48,6 +52,7 @@ const (
 type effect struct {
 	refuses      Class // these calls fail, and their clients are sent away unless the class is local
 	leftToOthers Class // likewise, but only while other members serve
+	deflects     Class // while others serve, etcd's Go client is asked a few times to repeat these calls
 	ends         Class // these streams and waiting calls end
 	fails        Probe
 	label        string // the state in sluice status; required if the cause refuses calls
@@ -70,7 +75,11 @@ var table = [causeCount]effect{
 	},
 	Stalled: {fails: Health | ReadyRead | grpcStrict},
 	// As in etcd, the read of /readyz waits for a leader, and fails only by its timeout.
-	NoLeader: {ends: NeedsLeader, fails: Health | grpcStrict, named: rpctypes.ErrGRPCNoLeader},
+	// It refuses nothing for good and leaves watches open: a client without another endpoint must be able to wait.
+	NoLeader: {
+		deflects: Write | rangeRead | query | login, ends: NeedsLeader, fails: Health | grpcStrict,
+		named: rpctypes.ErrGRPCNoLeader, noEffect: unavailable("NO_LEADER", noEffectText),
+	},
 	OutOfSpace: {
 		label:   "out of space",
 		refuses: data &^ stale, leftToOthers: stale, ends: data, fails: Health | ReadyRead | grpcHealth,
@@ -80,10 +89,17 @@ var table = [causeCount]effect{
 	// A token from this member would be valid nowhere else, so it serves a login only as a last resort.
 	NotReady: {
 		label:   "not ready",
-		refuses: Write | Read | query | transfer, leftToOthers: stale | listing | login,
+		refuses: Write | Read | rangeRead | query | transfer, leftToOthers: stale | listing | login,
 		fails:    Health | ReadyRead | grpcHealth,
 		named:    unavailable("NO_QUORUM", "etcdserver: member has not reached a quorum since its restart"),
 		noEffect: unavailable("NO_QUORUM", noEffectText),
+	},
+	// Its streams end when it exits, a second later.
+	Removed: {
+		label:   "removed",
+		refuses: Write | rangeRead | query | login, fails: Health | ReadyRead | grpcHealth,
+		named:    unavailable("REMOVED", "etcdserver: server stopped"),
+		noEffect: unavailable("REMOVED", noEffectText),
 	},
 	// These two refuse nothing, because some calls still work.
 	CutOff:        {fails: Health | ReadyRead | grpcHealth},
