@@ -141,8 +141,9 @@ func TestShutdownFailsNoCallThatRacesWithGoAway(t *testing.T) {
 		for i := range writers {
 			writing.Go(func() {
 				var err error
+				put := &pb.PutRequest{Key: fmt.Append(nil, i)}
 				for err == nil { // like etcd's client, it waits for a new connection
-					_, err = pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: fmt.Append(nil, i)}, grpc.WaitForReady(true))
+					_, err = pb.NewKVClient(conn).Put(ctx, put, grpc.WaitForReady(true))
 				}
 				if status.Code(err) != codes.Canceled {
 					t.Errorf("a put failed: %v", err)

@@ -53,8 +53,8 @@ func TestManualHasTheTable(t *testing.T) {
 	want := "| Cause | Refuses | Also refuses while others serve | Error | Failing checks |\n|---|---|---|---|---|\n"
 	for c, name := range [causeCount]string{
 		Fenced: "[Fenced](damage.md#fencing)", Stalled: "Stalled disk", NoLeader: "No leader",
-		OutOfSpace: "[Full volume](capacity.md#the-reserve)", NotReady: "Cannot rejoin",
-		Removed: "Removed", CutOff: "Cannot dial the leader", Uncommitted: "Nothing commits", Defragmenting: "`StopGRPCServiceOnDefrag`",
+		OutOfSpace: "[Full volume](capacity.md#the-reserve)", NotReady: "Cannot rejoin", Removed: "Removed",
+		CutOff: "Cannot dial the leader", Uncommitted: "Nothing commits", Defragmenting: "`StopGRPCServiceOnDefrag`",
 	} {
 		e, text := table[c], ""
 		if e.named != nil {
