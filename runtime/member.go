@@ -291,7 +291,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 		Tick: m.cfg.Heartbeat, Logger: m.log.Named("raft"), Meter: m.meters.replicate,
 		IntakeMessages: box.Replicate, PeerMessages: box.Replicate, PeerBytesMax: m.cfg.PeerBytes,
 		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: out,
-		Failover: m, Check: m.changes.Check, Stored: m.stored.raise,
+		Failover: m, Check: m.changes.Check, Stored: m.stored.raise, HonoursTerms: m.net.honoursTerms,
 		Metrics: replicateMetrics(m.cfg.Metrics),
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,

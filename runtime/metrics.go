@@ -38,7 +38,7 @@ func persistMetrics(x *tracing.Metrics) persist.Metrics {
 
 func proposeMetrics(x *tracing.Metrics) propose.Metrics {
 	return propose.Metrics{
-		Pending: x.ProposalsPending, Failed: x.ProposalsFailed,
+		Pending: x.ProposalsPending, Failed: x.ProposalsFailed, Repeated: x.Own.ProposalsRepeated,
 		SlowReads: x.SlowReadIndexes, FailedReads: x.ReadIndexesFailed,
 	}
 }

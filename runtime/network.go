@@ -19,6 +19,9 @@ import (
 
 // Network carries raft messages to the other members and brings theirs to the inbox it was made with. The
 // real one is peer.Transport; simulations have one of their own. No method but Run waits.
+//
+// A Network may also have the method HonoursTerms of peer.Transport. Without it, a follower repeats no write that was
+// lost with its leader.
 type Network interface {
 	// Run serves until ctx ends or Close. It ends with mailbox.ErrClosed after Close.
 	Run(ctx context.Context) error
@@ -117,6 +120,12 @@ func (n *network) Rejected() bool { return n.refused.Load() }
 
 // Sluice reports whether the peer id has identified itself as Sluice.
 func (n *network) Sluice(id uint64) bool { return n.outer != nil && n.outer.Sluice(id) }
+
+// honoursTerms reports whether the peer id can be sent a proposal that is bound to a term.
+func (n *network) honoursTerms(id uint64) bool {
+	outer, ok := n.outer.(interface{ HonoursTerms(id uint64) bool })
+	return ok && outer.HonoursTerms(id)
+}
 
 // RunsSluice is like Sluice, but also requires the peer to be connected.
 func (n *network) RunsSluice(id uint64) bool { return !n.ActiveSince(id).IsZero() && n.Sluice(id) }

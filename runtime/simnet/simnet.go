@@ -206,6 +206,9 @@ func (n *Node) ActiveSince(id uint64) time.Time {
 // Sluice says that every member of this network is one.
 func (n *Node) Sluice(uint64) bool { return true }
 
+// HonoursTerms reports that every member of this network honours the term of a proposal.
+func (n *Node) HonoursTerms(uint64) bool { return true }
+
 // Answer sets what answers the calls of other members. Before Run.
 func (n *Node) Answer(answers map[string]func(question []byte) ([]byte, error)) *Node {
 	n.answers = answers

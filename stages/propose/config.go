@@ -14,6 +14,7 @@ type Metrics struct {
 	Failed      tracing.Counter // etcd_server_proposals_failed_total
 	SlowReads   tracing.Counter // etcd_server_slow_read_indexes_total
 	FailedReads tracing.Counter // etcd_server_read_indexes_failed_total
+	Repeated    tracing.Counter // sluice_proposals_repeated_total
 }
 
 // Config of the stage. Zero limits get the value in parentheses.
@@ -78,7 +79,9 @@ func (c Config) withDefaults() Config {
 	if c.Metrics.Pending == nil {
 		c.Metrics.Pending = tracing.Nop
 	}
-	for _, m := range []*tracing.Counter{&c.Metrics.Failed, &c.Metrics.SlowReads, &c.Metrics.FailedReads} {
+	for _, m := range []*tracing.Counter{
+		&c.Metrics.Failed, &c.Metrics.SlowReads, &c.Metrics.FailedReads, &c.Metrics.Repeated,
+	} {
 		if *m == nil {
 			*m = tracing.Nop
 		}

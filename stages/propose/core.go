@@ -16,6 +16,7 @@ type request struct {
 	entry *raftpb.Entry
 	lane  Lane   // set when it is taken
 	waits bool   // somebody waits for the result: propose it only as long as that is so
+	login bool   // see cell.failsSoon
 	depth int32  // requests that were found waiting when it was taken, this one included
 	term  uint64 // propose it only as long as this member leads in term; 0: whoever leads
 	taken int64  // clock when it was taken out of its mailbox

@@ -6,10 +6,10 @@
 //     indexes from apply; read indexes, refusals, the leader's standing and the backlog from replicate; Tick.
 //   - Emits: batches of entries, conf changes (alone) and read rounds to replicate; outcomes to the callers, who fill
 //     in their own trips; the trips of requests without a caller to the Finisher.
-//   - Invariants: a request ID is used once per process and handed to raft at most once. Outcomes are matched by ID,
-//     so a late result never completes a newer request. A withdrawn request that raft does not have yet is never
-//     proposed. A barrier returns nil only after a round that was requested after the call, and after a view of at
-//     least that round's index is published.
+//   - Invariants: a request ID is used once per process. A request is handed to replicate again only after replicate
+//     has given it back, when no copy of it can be committed. Outcomes are matched by ID, so a late result never
+//     completes a newer request. A withdrawn request that raft does not have yet is never proposed. A barrier returns
+//     nil only after a round that was requested after the call, and after a view of at least its index is published.
 //   - When full: a handler waits for room in its lane, up to the request's deadline. apply and replicate never wait:
 //     their mailbox has room for the outcome of every request in flight.
 //   - Restart: holds nothing durable. IDs start from a timestamp, so those of an earlier process are not reused.

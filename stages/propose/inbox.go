@@ -19,7 +19,7 @@ const (
 	blocked                       // callerMessage: request id waits for room in its lane until abort is called
 	withdrawn                     // callerMessage: the caller of request id gives up, with cause
 	applied                       // resultMessage: request id has its result
-	rejected                      // resultMessage: entry, of request id, reached no log
+	rejected                      // resultMessage: entry, of request id, can never be committed
 )
 
 // callerMessage comes from a goroutine in Propose or ProposeConfChange.
@@ -88,7 +88,7 @@ func (s *Stage) Complete(results []wire.Result) {
 	}
 }
 
-// Refuse takes back entries that reached no log. It never waits.
+// Refuse takes back entries of which no copy can be committed. It never waits.
 func (s *Stage) Refuse(entries []*raftpb.Entry, why Refusal) {
 	for _, e := range entries {
 		if id := entryID(e); s.expects(id) {

@@ -23,14 +23,15 @@ type Standing struct {
 	Leading       bool   // Leader is this member
 }
 
-// Refusal says why entries were not proposed. They are not in any log. Only Overloaded fails their requests; after
-// the others, the requests are proposed again.
+// Refusal says why entries are given back. No copy of them can be committed. Only Overloaded fails their requests;
+// after the others, the requests are proposed again.
 type Refusal uint8
 
 const (
 	NoLeader   Refusal = iota // no leader known, leadership is being transferred, or no way to the leader
 	Overloaded                // raft's limit of uncommitted bytes
 	Pending                   // an earlier conf change may be unapplied
+	Lost                      // they were bound to a term that has ended without them
 )
 
 // Replicate is the edge to replicate; both wait while its intake is full.

@@ -2,11 +2,10 @@ package propose
 
 import "time"
 
-// orphans finds the requests that were lost with a leader. A follower forwards its proposals, and if the leader dies
-// before it has sent them on, nobody will ever say so. But once the first entry of a later term is applied, all that
-// is left of the terms before has been applied: what has no result by then will hardly get one. Such a request is
-// failed as one of unknown outcome after some more time, since a leader that has handed over may have passed it on,
-// instead of keeping its caller for the whole request timeout.
+// orphans finds the requests that were sent to an earlier leader, and that replicate cannot prove to be lost. They have
+// no result although the first entry of a later term is applied. If that leader was only paused, it will still forward
+// them, so they wait for as long as it stays connected. Otherwise they fail with an unknown outcome after a grace
+// period, instead of keeping their callers for the whole request timeout.
 type orphans struct {
 	term  uint64 // whose first entry is committed: requests of earlier terms may be lost; 0: nothing to look for
 	index uint64 // that must be applied first
@@ -31,7 +30,7 @@ func (o *orphans) stand(st Standing) bool {
 	return true
 }
 
-// due returns the term below which requests are lost, 0 while there is none.
+// due returns the term below which requests are orphans, 0 while there is none.
 func (o *orphans) due(now int64, applied uint64, election time.Duration) (term uint64) {
 	switch {
 	case o.term == 0 || applied < o.index:
@@ -42,8 +41,24 @@ func (o *orphans) due(now int64, applied uint64, election time.Duration) (term u
 	case now-o.since < int64(election/orphanGrace):
 		return 0
 	}
-	term, o.term = o.term, 0
-	return term
+	return o.term
+}
+
+// failOrphans fails the requests from before term that nobody is expected to forward. Later ticks check the others.
+func (s *Stage) failOrphans(term uint64, now int64) {
+	links, waiting := s.cfg.Links, false
+	s.registry.failIf(ErrTimeoutLeaderFail, func(c *cell) bool {
+		if !c.handed || c.term >= term {
+			return false
+		}
+		connected := links == nil || links.ConnectedFor(c.leader, time.Duration(now-c.passage.handed))
+		waits := connected && c.leader != s.cfg.MemberID && !c.failsSoon
+		waiting = waiting || waits
+		return !waits
+	})
+	if !waiting {
+		s.orphans.term = 0
+	}
 }
 
 // covered finds the requests whose entries came within a snapshot: a follower that was far behind has forwarded them, and

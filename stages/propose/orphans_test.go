@@ -10,12 +10,12 @@ import (
 	"sluice/runtime/bubble"
 )
 
-// A request that was lost with the leader it was forwarded to is failed soon after the next leader's first entry is
-// applied, as one of unknown outcome; what was given to the next leader waits on.
+// A request that was forwarded to a leader which is now disconnected fails with an unknown outcome, soon after the next
+// leader's first entry is applied. A request that was given to the next leader keeps waiting.
 func TestOrphansAreFailedSoon(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
-		s, stop := start(t, f, nil)
+		s, stop := start(t, f, func(c *Config) { c.Links = fakeLinks(false) })
 		s.Standing(Standing{Leader: 2, Term: 5, CommittedTerm: 5})
 		synctest.Wait()
 		lost, kept := make(chan error, 1), make(chan error, 1)

@@ -36,7 +36,8 @@ type Stage struct {
 	orphans     orphans
 	covered     covered
 	pace        pace
-	retries     []request // reached no log; see reject
+	retries     []request // given back by replicate; see reject
+	retryDue    bool      // one of them was Lost, so they do not wait for a tick
 	next        output    // for the forwarder, once it is ready
 	cutAt       int64     // when the batches of next were cut
 	resumeBelow int64     // results alone resume the client lane only below this many in-flight bytes; 0: not paused
@@ -184,7 +185,7 @@ func (s *Stage) prepare(ctx context.Context, r *wire.Request, now int64, req *re
 	if r.Trip != nil {
 		r.Trip.Queued = s.cfg.Clock()
 	}
-	req.id, req.entry = r.ID, &raftpb.Entry{Data: data}
+	req.id, req.entry, req.login = r.ID, &raftpb.Entry{Data: data}, r.Other.GetAuthenticate() != nil
 	return cl, nil
 }
 

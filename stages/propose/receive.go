@@ -13,6 +13,8 @@ func (s *Stage) receive() error {
 	// These levels are read before the messages and applied after them, so that neither a tick nor a new leader fails
 	// a request whose outcome was sent first.
 	standing, ticked := *s.levels.standing.Load(), s.levels.ticked.Swap(false)
+	retryDue := s.retryDue // a standing that is read after the refusal has the new term
+	s.retryDue = false
 	if err := s.receiveMessages(); err != nil {
 		return err
 	}
@@ -23,6 +25,9 @@ func (s *Stage) receive() error {
 	}
 	if standing != s.core.standing {
 		s.stand(standing, s.cfg.Clock())
+	}
+	if retryDue {
+		s.retry()
 	}
 	if ticked {
 		s.tick(s.cfg.Clock())
@@ -92,8 +97,9 @@ func (s *Stage) handleResult(m *resultMessage) {
 	}
 }
 
-// reject handles a request that reached no log. Unless raft is overloaded, the request is proposed again at the next
-// tick or change of leader. It thus waits for a leader as long as a request that arrives later.
+// reject handles a request that can never be committed. Unless raft is overloaded, it is proposed again: in the next
+// turn if it was Lost, and otherwise at the next tick or change of leader. It thus waits for a leader as long as a
+// request that arrives later.
 func (s *Stage) reject(id uint64, entry *raftpb.Entry, why Refusal) {
 	c := s.registry.unhand(id)
 	switch {
@@ -105,6 +111,11 @@ func (s *Stage) reject(id uint64, entry *raftpb.Entry, why Refusal) {
 	case s.levels.closing.Load():
 		s.registry.fail(id, ErrStopped)
 	default:
+		if why == Lost {
+			s.cfg.Metrics.Repeated.Add(1)
+			s.retryDue = true
+			s.wake()
+		}
 		s.retries = append(s.retries, request{
 			id: id, entry: entry, waits: true, lane: c.lane, from: c.from, weight: c.weight,
 			taken: c.passage.taken, depth: c.passage.depth,
@@ -144,7 +155,7 @@ func (s *Stage) tick(now int64) {
 	s.pace.look(now, s.cfg.Progress.Applied())
 	s.registry.expire(now, s.outlook.Load())
 	if term := s.orphans.due(now, s.cfg.Progress.Applied(), s.cfg.ElectionTimeout); term != 0 {
-		s.registry.failIf(ErrTimeoutLeaderFail, func(c *cell) bool { return c.handed && c.term < term })
+		s.failOrphans(term, now)
 	}
 	if before := s.covered.due(now, s.cfg.Progress, s.cfg.ElectionTimeout); before != 0 {
 		s.registry.failIf(ErrTimeout, func(c *cell) bool { return c.handed && c.passage.handed < before })

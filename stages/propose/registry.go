@@ -20,10 +20,14 @@ type cell struct {
 	abort    context.CancelFunc // ends the caller's wait for room in a lane; may be nil
 	handed   bool               // given to raft: the request may take effect
 	term     uint64             // in which it was last given to raft; 0: never
+	leader   uint64             // of that term
 	inflight int64              // its part of registry.inflight
 	passage  passage
 	result   wire.Result
 	err      error
+
+	// failsSoon marks a login, whose caller repeats it, and a membership change, which has no deadline; see orphans.
+	failsSoon bool
 
 	// Needed if replicate rejects the request.
 	lane      Lane
@@ -94,13 +98,14 @@ func (r *registry) abortOnOutcome(id uint64, abort context.CancelFunc) {
 	}
 }
 
-// hand marks req as given to raft in term. It returns false if req already has an outcome and must not be proposed.
-func (r *registry) hand(req request, term uint64, now int64) bool {
+// hand marks req as given to raft. It returns false if req already has an outcome and must not be proposed.
+func (r *registry) hand(req request, st Standing, now int64) bool {
 	c := r.byID[req.id]
 	if c == nil {
 		return false
 	}
-	c.handed, c.term, c.inflight = true, term, int64(req.bytes())
+	c.handed, c.term, c.leader, c.inflight = true, st.Term, st.Leader, int64(req.bytes())
+	c.failsSoon = c.failsSoon || req.login || req.conf()
 	c.lane, c.from, c.weight = req.lane, req.from, req.weight
 	c.passage = passage{taken: req.taken, handed: now, depth: req.depth}
 	r.inflight += c.inflight
@@ -112,7 +117,7 @@ func (r *registry) isHanded(id uint64) bool {
 	return c != nil && c.handed
 }
 
-// unhand undoes hand for a request that reached no log. It returns nil unless the request was with raft.
+// unhand undoes hand for a request that can never be committed. It returns nil unless the request was with raft.
 func (r *registry) unhand(id uint64) *cell {
 	if !r.isHanded(id) {
 		return nil

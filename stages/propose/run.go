@@ -156,7 +156,7 @@ func (s *Stage) cut(lane Lane, stamp tracing.Stamp) proposal {
 // hand records that r is given to raft. It returns false if r's caller has stopped waiting.
 func (s *Stage) hand(r request) bool {
 	if r.waits {
-		if !s.registry.hand(r, s.core.standing.Term, s.cutAt) {
+		if !s.registry.hand(r, s.core.standing, s.cutAt) {
 			return false
 		}
 		if !r.conf() { // its latency includes the leader's check

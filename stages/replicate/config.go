@@ -151,6 +151,9 @@ type Config struct {
 	// Stored, if set, is called with Stage.Stored in every turn, before the turn's entries go to apply. It must not
 	// block. With UnsyncedBytesMax, nothing that apply has done beyond that index may reach the disk.
 	Stored func(index uint64)
+	// HonoursTerms reports whether Peers can send the member a MsgProp with a term. Peers must return such a message as
+	// unsent rather than give it to a process that ignores the term. It must not block. With nil, nothing is Lost.
+	HonoursTerms func(id uint64) bool
 	// Check decides on each membership change, on every member that it passes through. An error refuses the change and
 	// becomes its result. After wait, Check is called again in every turn. It must not block. nil accepts every change.
 	Check func(Change) (wait bool, err error)

@@ -50,7 +50,9 @@ type core struct {
 	receivedLast uint64                  // the highest index in the MsgApps since the last Ready
 	throttle     throttle
 	applyWait    applyWait
-	ledAt        int // ticks when this member last became leader
+	bound        boundProposals
+	honoursTerms func(id uint64) bool // see Config.HonoursTerms
+	ledAt        int                  // ticks when this member last became leader
 
 	syncedTerm      uint64          // in the WAL
 	stored          uint64          // see advanceStored; it never falls
@@ -227,7 +229,7 @@ func (c *core) propose(entries []*raftpb.Entry) { c.submit(c.newHeld(entries, 0)
 
 // proposeAs steps a batch only if this member leads in term. What raft drops is dropped: it is decided anew.
 func (c *core) proposeAs(term uint64, entries []*raftpb.Entry) {
-	if st := c.node.BasicStatus(); st.RaftState == raft.StateLeader && st.GetTerm() == term {
+	if c.leadsIn(term) {
 		_ = c.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(c.set.ID), Entries: entries})
 	}
 }
@@ -291,6 +293,7 @@ func (c *core) tick(now, every int64) {
 	c.closeWindow()
 	c.wantedFor = max(c.wantedFor-1, 0)
 	c.giveUp()
+	c.expireBound()
 }
 
 // persisted takes persist's acknowledgement.

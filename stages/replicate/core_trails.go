@@ -243,6 +243,7 @@ func (c *core) notice(e *raftpb.Entry) {
 	}
 	if id := wire.IDOf(e.GetData()); wire.MadeBy(c.set.ID, id) {
 		c.trails.Entries.Record(id, e.GetTerm(), e.GetIndex())
+		c.bound.share(id, e)
 	} else if context, ok := tracing.DecodeContext(wire.TraceOf(e.GetData())); ok && context.Sampled {
 		c.noticeUnlessMissed(noticed{context, e.GetTerm(), e.GetIndex()})
 	}

@@ -1,7 +1,7 @@
 // Package replicate is the Raft loop: it orders proposals, and says when they are committed.
 //
 //   - Owns: the raft.RawNode; the log in memory, and how much of it is synced; leadership; the peers' progress; the
-//     credits for persist and apply, and the work that waits for one.
+//     credits for persist and apply, and the work that waits for one; the proposals that are bound to a term.
 //   - Receives: acknowledgements from persist, and from apply with its verdicts on membership changes; proposals, read
 //     rounds and leadership transfers from propose; Raft messages and connection events from the peers; entries that
 //     were read back from the WAL; new limits; Tick.
@@ -25,6 +25,11 @@
 // A proposal that Raft does not take while leadership moves is held for a limited time, and proposed once. One from
 // ProposeAs is proposed by this leader in that term, or not at all. A membership change reaches Raft directly after it
 // has passed Config.Check, with every earlier change applied.
+//
+// Other proposals are bound to the current term if this member leads, or if Config.HonoursTerms says that its leader
+// appends them only in that term. One that is missing when an entry of a later term is committed goes back to propose
+// as Lost. A received snapshot hides outcomes, so it makes the stage forget all bound proposals. Up to BacklogBytes of
+// them are kept, each for 30 election timeouts; further ones are sent without a term.
 //
 // # Turns
 //
@@ -50,6 +55,10 @@
 // snapshot. A follower's lead over its disk also ends where the leader stops sending: after 4,096 unacknowledged
 // messages, or after 1 MiB if the leader was elected during the stall. Such a leader sends only with each heartbeat.
 // A follower that does not even respond to heartbeats gets only etcd's 512 messages, or those of an election timeout.
+//
+// None of this costs more as reads or time go on. A leader sends each entry of a probe once, and a MsgApp without news
+// once per tick. A follower keeps no repeated frame, and one response of each kind per peer for its next write. If an
+// older leader or etcd repeats its probe, the follower delays its heartbeat responses, to 2 MiB per election timeout.
 //
 // The stored index is the last entry that is committed and synced here, together with a term in which it is committed.
 // Entries of a deposed leader stop counting as soon as they are replaced in memory. The database and the archive wait

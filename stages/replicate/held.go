@@ -19,6 +19,7 @@ type held struct {
 	from    uint64 // who forwarded it; 0: this member
 	ticks   int    // until it is given up
 	unsent  uint64 // the term whose leader it did not get away to, until the next tick; 0: it may go
+	term    uint64 // to which its sender has bound it; 0 for none
 
 	// Only for membership changes.
 	review review
@@ -69,9 +70,9 @@ func (c *core) drop(h held) {
 }
 
 // holdUnsent keeps a proposal that did not get away to the leader, unless none has for as long as one is held.
-func (c *core) holdUnsent(m *raftpb.Message) bool {
+func (c *core) holdUnsent(entries []*raftpb.Entry, from uint64) bool {
 	c.mute = true
-	h := c.newHeld(m.GetEntries(), m.GetFrom())
+	h := c.newHeld(entries, from)
 	h.unsent = c.standing.Term
 	return c.muteFor < heldElections*c.set.ElectionTicks && c.hold(h)
 }
@@ -130,11 +131,19 @@ func (c *core) giveUp() {
 
 // submit gives a proposal to raft, or holds it. A forwarded one that exceeds raft's limit is lost.
 func (c *core) submit(h held) {
-	if changesConf(h.entries) {
+	var err error
+	switch {
+	case h.term != 0 && !c.leadsIn(h.term):
+		return // its sender repeats it
+	case changesConf(h.entries):
 		c.change(h)
 		return
+	case h.from == 0:
+		err = c.stepOwn(h.entries)
+	default:
+		err = c.step(h.entries, h.from)
 	}
-	switch err := c.step(h.entries, h.from); {
+	switch {
 	case err == nil:
 	case c.unled():
 		c.holdOrDrop(h)

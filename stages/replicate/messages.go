@@ -83,13 +83,14 @@ type Standing struct {
 	Leading       bool   // Leader is this member
 }
 
-// Refusal says why entries were not proposed. They are not in any log.
+// Refusal says why entries are given back. No copy of them can be committed.
 type Refusal uint8
 
 const (
 	NoLeader   Refusal = iota // no leader known, leadership is being transferred, or no way to the leader
 	Overloaded                // raft's limit of uncommitted bytes
 	Pending                   // an earlier conf change may be unapplied; the same may be proposed again
+	Lost                      // they were bound to a term that has ended without them
 )
 
 // SnapshotStatus is how a snapshot that was sent to a peer ended.

@@ -56,6 +56,7 @@ func (c *core) take(rd *raft.Ready) {
 	if !raft.IsEmptySnap(rd.Snapshot) {
 		m := rd.Snapshot.GetMetadata()
 		c.log.restore(m.GetIndex(), m.GetTerm())
+		c.bound = boundProposals{} // the snapshot may contain any of them
 		c.supersede(c.commit)
 		c.gate.truncate(c.commit)
 		c.cutAt, c.restored = m.GetIndex(), m.GetIndex()
@@ -141,6 +142,7 @@ func (c *core) stand(rd *raft.Ready) {
 		c.standing.Leader, c.standing.Leading = s.Lead, s.RaftState == raft.StateLeader
 	}
 	if !raft.IsEmptyHardState(rd.HardState) {
+		before := c.commit
 		c.standing.Term, c.commit = rd.HardState.GetTerm(), rd.HardState.GetCommit()
 		term, err := c.log.Term(c.commit)
 		if err != nil {
@@ -148,6 +150,7 @@ func (c *core) stand(rd *raft.Ready) {
 		}
 		c.standing.CommittedTerm = term
 		c.log.committedTo(c.commit)
+		c.settleBound(before, term > was.CommittedTerm)
 	}
 	if c.standing.Leading && (!was.Leading || was.Term != c.standing.Term) {
 		c.confAfter = c.log.last() // as raft: some conf change may be among these

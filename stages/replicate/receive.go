@@ -61,7 +61,9 @@ func (c *core) receive(m *raftpb.Message) {
 	case raftpb.MsgVoteResp:
 		c.noteVote(m, m.GetFrom())
 	case raftpb.MsgProp:
-		if h := c.newHeld(m.GetEntries(), m.GetFrom()); !c.delaysForwarded(0) || !c.hold(h) {
+		h := c.newHeld(m.GetEntries(), m.GetFrom())
+		h.term = m.GetTerm()
+		if !c.delaysForwarded(0) || !c.hold(h) {
 			c.submit(h)
 		}
 		return
@@ -81,8 +83,8 @@ func (c *core) unsent(msgs []*raftpb.Message) {
 	for _, m := range msgs {
 		switch m.GetType() {
 		case raftpb.MsgProp:
-			if !c.holdUnsent(m) {
-				c.refuse(m.GetEntries(), NoLeader)
+			if entries := c.reclaim(m); len(entries) > 0 && !c.holdUnsent(entries, m.GetFrom()) {
+				c.refuse(entries, NoLeader)
 			}
 		case raftpb.MsgApp:
 			c.node.ReportUnreachable(m.GetTo())

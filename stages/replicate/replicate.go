@@ -103,6 +103,7 @@ func New(cfg Config) (_ *Stage, err error) {
 		return nil, err
 	}
 	s.core.trails.Trails, s.core.trails.tick = cfg.Trails, int64(cfg.Tick)
+	s.core.honoursTerms = cfg.HonoursTerms
 	if cfg.Check != nil {
 		s.core.check = cfg.Check
 	}

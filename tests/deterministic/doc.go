@@ -13,6 +13,8 @@
 //   - Kills and power losses: at random, in a stall, a write, a boot or a snapshot install, or right after a vote, an
 //     election, a response or a membership change.
 //   - Membership changes with and without the strict check, leader transfers, snapshots and backups.
+//   - Members that ignore the term of a proposal, as etcd and older releases do, and restarts into such a program while
+//     proposals are queued for it.
 //   - Repairs of any member at any time, with lagging donors, broken downloads and crashes.
 //
 // # Checks
@@ -69,6 +71,7 @@
 // # Longer runs
 //
 //	go test ./tests/deterministic -run StaysSafe -seeds 100000 -timeout 3h
+//	go test ./tests/deterministic -run 'TakesEffectTwice|SurviveTheLeaders' -seeds 20000 -timeout 1h
 //	go test ./tests/deterministic -run MajorityServes -states 10000 -v
 //	go test ./tests/deterministic -run AutomaticMembership -role-seeds 1000
 //	go test ./tests/deterministic -run FindTheirPlace -auto-seeds 20000 -timeout 2h -v

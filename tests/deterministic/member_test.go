@@ -58,14 +58,17 @@ type process struct {
 	stored      map[uint64]uint64        // by member: the last entry that it has acknowledged to this process
 	contexts    map[uint64]int           // by read-index context: how many more it has sent than received
 	traffic     map[uint64]*traffic      // by member
-	tickedAt    time.Duration            // of the last tick that replicate was given
-	muted       bool                     // messages in flight were lost with the process
+	program     program
+	streams     map[*member]*process // the readers of its streams
+	tickedAt    time.Duration        // of the last tick that replicate was given
+	muted       bool                 // messages in flight were lost with the process
 }
 
 func newProcess(m *member) *process {
 	return &process{
 		member: m, heard: map[uint64]time.Duration{}, stored: map[uint64]uint64{}, contexts: map[uint64]int{},
 		unsyncedMax: m.sim.unsyncedBytes(), traffic: map[uint64]*traffic{},
+		program: pick(m.sim.rng, m.sim.programs...), streams: map[*member]*process{},
 	}
 }
 
@@ -275,10 +278,13 @@ func (p *process) Applied(entries []*raftpb.Entry) {
 	p.checkUnsynced()
 }
 
-// Refuse takes proposals that replicate gives back. Propose may repeat them, so they must be in no log.
-func (p *process) Refuse(entries []*raftpb.Entry, _ replicate.Refusal) {
+// Refuse takes proposals that replicate gives back. Propose may repeat them, so they must not be committed.
+func (p *process) Refuse(entries []*raftpb.Entry, why replicate.Refusal) {
+	if why == replicate.Lost {
+		p.sim.counts.repeats += len(entries)
+	}
 	for _, e := range entries {
-		if r := p.sim.requests[decode(e).id]; r != nil && r.index != 0 {
+		if r := p.sim.requests[decode(e).id]; r != nil && r.index != 0 && !*outcomesOnly {
 			p.sim.fail("%s refused the request that is entry %d", p.name, r.index)
 		}
 		p.sim.counts.retries++

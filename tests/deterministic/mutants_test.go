@@ -147,6 +147,49 @@ func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 	}
 }
 
+func TestSearchFindsRemovedSafeguardsOfRepeatedProposals(t *testing.T) {
+	const bound, held = "stages/replicate/core_bound.go", "stages/replicate/held.go"
+	const ready = "stages/replicate/ready.go"
+	for _, m := range []mutant{{
+		name: "a forwarded proposal has no term",
+		file: bound, old: " Term: new(status.GetTerm()),", new: "",
+	}, {
+		name: "a deposed leader forwards a bound proposal",
+		file: held, old: "h.term != 0 && !c.leadsIn(h.term)", new: "false",
+	}, {
+		name: "a leader appends a proposal of its earlier term",
+		file: held, old: "!c.leadsIn(h.term)", new: "!c.leads()",
+	}, {
+		name: "a held proposal loses its term",
+		file: held, old: "c.held = append(c.held, h)", new: "h.term = 0\nc.held = append(c.held, h)",
+	}, {
+		name: "a new term counts before one of its entries is committed",
+		file: bound, old: "p.term < c.standing.CommittedTerm", new: "p.term < c.standing.Term",
+		also: &mutant{file: ready, old: "term > was.CommittedTerm", new: "true"},
+	}, {
+		name: "committed proposals stay bound",
+		file: bound, old: "b.remove(wire.IDOf(e.GetData()))", new: "",
+	}, {
+		name: "a snapshot hides no outcome",
+		file: ready, old: "c.bound = boundProposals{}", new: "c.commit = m.GetIndex()",
+	}, {
+		name: "an unsent proposal returns after its repetition",
+		file: bound, old: "c.bound.byID[id].term == m.GetTerm()", new: "true",
+	}, {
+		name: "an unsent proposal stays bound",
+		file: bound, old: "c.bound.remove(id)\n\t\t\tentries =", new: "entries =",
+	}, {
+		name: "a queued proposal reaches a member that was rolled back",
+		file: "tests/deterministic/repeats_test.go", old: "reader == nil || reader.program != honoursTerms ||",
+		new: "reader == nil ||",
+	}} {
+		t.Run(m.name, func(t *testing.T) {
+			m.want = "applied before"
+			m.expectFound(t, "TestNoRequestTakesEffectTwice", fmt.Sprint("-seeds=", max(*seeds, 8000)), "-outcomes-only")
+		})
+	}
+}
+
 func TestSearchFindsRemovedSafeguardsOfElections(t *testing.T) {
 	m := mutant{
 		file: "stages/replicate/core_election.go", old: "min(failed, outrankedDoublings)", new: "0",

@@ -60,10 +60,12 @@ func (t transport) Send(id uint64, msgs []*raftpb.Message) (refused []*raftpb.Me
 			refused = append(refused, m)
 		case m.GetType() == raftpb.MsgSnap:
 			t.sendSnapshot(to, m)
+		case m.GetType() == raftpb.MsgProp && m.GetTerm() != 0:
+			t.sendBound(to, m)
 		default:
-			t.send(to, m)
+			t.send(to, m, nil)
 			if m.GetType() != raftpb.MsgProp && s.chance(s.hazards.duplicate) { // a proposal is sent at most once
-				t.send(to, m)
+				t.send(to, m, nil)
 			}
 		}
 		if m.GetType() == raftpb.MsgVoteResp {
@@ -96,10 +98,11 @@ func (t transport) transmit(to *member, arrive func(*process)) {
 	})
 }
 
-func (t transport) send(to *member, m *raftpb.Message) {
+// send transmits m to whichever process runs when it arrives, or only to reader if that is not nil.
+func (t transport) send(to *member, m *raftpb.Message, reader *process) {
 	encoded := wire.AppendMessage(make([]byte, 0, wire.MessageSize(m)), m)
 	t.transmit(to, func(receiver *process) {
-		if receiver != nil {
+		if receiver != nil && (reader == nil || receiver == reader) {
 			receiver.do(func() error { return receiver.receive(encoded) })
 		} else if t.sim.chance(0.1) {
 			t.notify(peer.Input{Unreachable: to.id})
@@ -142,6 +145,7 @@ func (p *process) receive(encoded []byte) error {
 		return err
 	}
 	p.noteProgress(m)
+	p.asItsProgram(m)
 	if t := m.GetType(); t == raftpb.MsgReadIndex {
 		p.contexts[readContext(m)]--
 	} else if t == raftpb.MsgHeartbeatResp || t == raftpb.MsgAppResp {

@@ -82,7 +82,7 @@ func TestClusterStaysSafeAndRecovers(t *testing.T) {
 	dropped := int(tracing.Value(r.metrics.Own.AppendsDropped))
 	t.Logf("%+v, dropped appends: %d", c, dropped)
 	rarest := min(dropped, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs,
-		c.retries, c.strictChanges, c.denials, c.events, c.notifications, c.resumptions, c.compacted, c.renewals, c.expiries,
+		c.retries, c.repeats, c.strictChanges, c.denials, c.events, c.notifications, c.resumptions, c.compacted, c.renewals, c.expiries,
 		c.backups, c.repliesAhead, c.crashesAhead)
 	if !t.Failed() && *seeds >= 100 && rarest == 0 {
 		t.Error("some kind of event never happened")

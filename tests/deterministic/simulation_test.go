@@ -41,7 +41,8 @@ type simulation struct {
 	persistBatch  int // 0 for no limit
 	valueBytesMax int
 	origins       []origin // of membership changes
-	tight         bool     // the volumes have room for the log, but not for a second copy of the database
+	programs      []program
+	tight         bool // the volumes have room for the log, but not for a second copy of the database
 
 	members  []*member // every machine, including those that never joined or were removed
 	founders []uint64
@@ -62,7 +63,7 @@ type simulation struct {
 // counts shows what the runs exercised.
 type counts struct {
 	steps, elections, crashes, snapshots, repairs int
-	replies, reads, retries                       int
+	replies, reads, retries, repeats              int
 	changes, strictChanges, denials               int
 	events, notifications, resumptions, compacted int
 	renewals, expiries, backups                   int
@@ -124,6 +125,7 @@ func (s *simulation) draw() {
 	s.taskDelay[runtime.TaskForward] /= 8
 	c.StrictReconfig = s.chance(0.5)
 	s.origins = pick(rng, []origin{strictSluice}, []origin{olderRelease}, []origin{strictSluice, looseSluice, olderRelease})
+	s.drawPrograms()
 	s.batchInterval = pick(rng, heartbeat, election, 5*election)
 	s.valueBytesMax = pick(rng, 8, 200, 1200)
 

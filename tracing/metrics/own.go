@@ -11,6 +11,7 @@ type Own struct {
 	RaftBacklogBytes  prometheus.Gauge   // sluice_raft_backlog_bytes
 	RaftUnsyncedBytes prometheus.Gauge   // sluice_raft_unsynced_bytes
 	AppendsDropped    prometheus.Counter // sluice_raft_append_dropped_total
+	ProposalsRepeated prometheus.Counter // sluice_proposals_repeated_total
 	RaftQuorum        *Durations         // sluice_raft_quorum_seconds
 	RaftCommit        *Durations         // sluice_raft_commit_seconds
 	ValueCacheBytes   prometheus.Gauge   // sluice_mvcc_value_cache_bytes
@@ -43,6 +44,8 @@ func newOwn(b builder) *Own {
 		RaftUnsyncedBytes: b.gauge("sluice_raft_unsynced_bytes", "Bytes applied and not yet synced on this member."),
 		AppendsDropped: b.counter("sluice_raft_append_dropped_total",
 			"Appends from the leader dropped because the disk or apply lagged."),
+		ProposalsRepeated: b.counter("sluice_proposals_repeated_total",
+			"Requests proposed again because their leader's term ended without them."),
 		RaftQuorum: b.durations("sluice_raft_quorum_seconds",
 			"On the leader: time that batches of entries waited for other members after they were durable here."),
 		RaftCommit: b.durations("sluice_raft_commit_seconds",

@@ -42,6 +42,8 @@
 // Sluice members know each other by a header, which etcd ignores. Between them a snapshot whose connection broke
 // goes on where it stopped (snapsend.go), and /sluice/ holds calls that only they make (Handle, Call).
 //
+// A MsgProp with a term is written only to a stream whose reader has said that it honours the term (bound.go).
+//
 // Addresses are reused, so a kept connection can lead to another member than its URL names. A request for a
 // particular member names it, and any other member refuses the request and closes the connection. etcd, older releases
 // and a member under repair do not check that in calls, so the kept connections to a peer are also dropped whenever it

@@ -75,6 +75,7 @@ func (p *peer) dialStream(ctx context.Context, k kind) (body io.ReadCloser, at u
 	if err != nil {
 		return nil, at, err
 	}
+	r.Header.Set(headerProposalTerm, "1")
 	resp, err := p.t.streams.Do(r)
 	if err != nil {
 		if dial.Refused(err) && dial.Direct(r) {

@@ -73,8 +73,13 @@ func (o *outlet) transmit(ctx context.Context, msgs []*raftpb.Message) error {
 	var backlog posting
 	for len(msgs) > 0 {
 		s := o.stream()
+		var err error
+		if !s.takesBound() {
+			if msgs, err = o.returnBound(ctx, msgs); err != nil || len(msgs) == 0 {
+				return err
+			}
+		}
 		if s == nil {
-			var err error
 			if msgs, err = o.post(ctx, msgs, &backlog); err != nil {
 				return err
 			}

@@ -254,6 +254,7 @@ func (t *Transport) open(w http.ResponseWriter, r *http.Request, k kind) (*strea
 	_ = w.Header().Write(&head) // to memory
 	head.WriteString("Transfer-Encoding: chunked\r\n\r\n")
 	s := newStream(k, bare(conn), t.cfg.WriteTimeout)
+	s.honoursTerms = r.Header.Get(headerProposalTerm) != ""
 	if err := s.writeFlat([]byte(head.String())); err != nil {
 		s.close() // its reader will find the same
 	}

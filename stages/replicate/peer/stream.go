@@ -40,6 +40,8 @@ type stream struct {
 	vectors bool          // fixed: conn writes several slices in one system call
 	timeout time.Duration // fixed: of each write
 
+	honoursTerms bool // fixed: the request had headerProposalTerm
+
 	mu     sync.Mutex // guards what follows, for the two lanes and close
 	at     position
 	out    gather

@@ -1,0 +1,86 @@
+package replicate
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/stages/wire"
+)
+
+// bindingCluster returns a cluster whose members honour terms, its leader and a follower.
+func bindingCluster(t *testing.T, change func(*Settings)) (c *cluster, leader, follower *member) {
+	c = newCluster(t, 3, change)
+	for _, m := range c.members {
+		m.c.honoursTerms = func(uint64) bool { return true }
+	}
+	leader = c.elect()
+	return c, leader, c.others(leader)[0]
+}
+
+// request proposes a put of 1 KiB, whose ID is made by this member.
+func (m *member) request(c *cluster, n uint64) {
+	r := wire.Request{ID: m.c.set.ID<<48 | n, Put: &wire.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<10)}}
+	m.c.propose([]*raftpb.Entry{{Data: r.Append(nil)}})
+	m.turn(c)
+	c.run()
+}
+
+func TestOnlyUncommittedProposalsAreLostWithTheirLeader(t *testing.T) {
+	c, l, f := bindingCluster(t, nil)
+	for _, m := range []*member{l, f} {
+		m.request(c, 1)
+	}
+	c.isolate(l.c.set.ID)
+	for _, m := range []*member{l, f} {
+		m.request(c, 2)
+	}
+	c.tick(60)
+	if len(l.refusals) > 0 {
+		t.Error("the old leader has given up a proposal without knowing the committed log")
+	}
+	c.heal()
+	c.tick(5)
+	for _, m := range []*member{l, f} {
+		r := m.refusals
+		if len(r) != 1 || r[0].why != Lost || len(r[0].entries) != 1 || wire.IDOf(r[0].entries[0].GetData())&0xff != 2 {
+			t.Errorf("member %d gave back %.100v", m.c.set.ID, r)
+		}
+		if m.c.bound.bytes != 0 {
+			t.Errorf("member %d still counts %d bound bytes", m.c.set.ID, m.c.bound.bytes)
+		}
+	}
+}
+
+func TestBoundProposalsAreLimitedInSizeAndAge(t *testing.T) {
+	const limit = 10 << 10
+	c, l, f := bindingCluster(t, func(s *Settings) { s.BacklogBytes = limit })
+	unbound := 0
+	c.sent = func(m *raftpb.Message) {
+		if m.GetType() == raftpb.MsgProp && m.GetTerm() == 0 {
+			unbound++
+		}
+	}
+	c.cut[[2]uint64{f.c.set.ID, l.c.set.ID}] = true
+	for n := range uint64(20) {
+		f.request(c, n+1)
+	}
+	if b := f.c.bound; b.bytes > limit+2<<10 || len(b.byID) == 0 || len(b.byID)+unbound != 20 {
+		t.Errorf("%d proposals of %d bytes are bound, and %d were sent without a term", len(b.byID), b.bytes, unbound)
+	}
+	c.heal()
+	c.tick((boundElections + 2) * f.c.set.ElectionTicks)
+	if f.c.bound.bytes != 0 || len(f.refusals) > 0 {
+		t.Errorf("%d bytes are still bound, and %d proposals were given back", f.c.bound.bytes, len(f.refusals))
+	}
+}
+
+func TestBoundProposalSharesItsDataWithTheLog(t *testing.T) {
+	c, l, _ := bindingCluster(t, nil)
+	c.isolate(l.c.set.ID)
+	l.request(c, 1)
+	logged := l.c.log.entries[len(l.c.log.entries)-1].GetData()
+	if kept := l.c.bound.byID[l.c.set.ID<<48|1].data; len(kept) == 0 || &kept[0] != &logged[0] {
+		t.Error("the proposal has a copy of its own")
+	}
+}
