@@ -93,7 +93,7 @@ func describe(s setup, host network.Host) *process.Daemon {
 }
 
 func (c *cluster) launch(s setup, host network.Host) error {
-	m := &member{Daemon: describe(s, host), host: host, down: true}
+	m := &member{Daemon: describe(s, host), host: host, bytesMax: runawayBytes, down: true}
 	volume := filepath.Dir(m.Dir)
 	err := os.MkdirAll(volume, 0o700)
 	if err != nil {

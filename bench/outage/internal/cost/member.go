@@ -29,6 +29,8 @@ type member struct {
 	admin  *clientv3.Client // is not part of the load
 	cgroup *cgroup          // nil without a CPU limit
 
+	bytesMax int64 // of anonymous memory; sample kills the process above it
+
 	syncDelay atomic.Int64 // in addition to healthySync
 	stalled   atomic.Bool
 	removed   atomic.Bool
@@ -100,7 +102,7 @@ func (m *member) sample() {
 	memory, _ := procfs.ReadMemory(m.PID())
 	cpu, _ := process.CPUTime(m.PID())
 	m.peak, m.cpu = max(m.peak, memory.Anonymous), max(m.cpu, cpu)
-	if memory.Anonymous > runawayBytes {
+	if memory.Anonymous > m.bytesMax {
 		m.crash = fmt.Sprintf("%s was killed at %d MiB, to protect the machine", m.Name, memory.Anonymous>>20)
 		m.Kill()
 	}
