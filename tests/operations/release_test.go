@@ -2,9 +2,12 @@ package operations
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -196,5 +199,95 @@ func TestRevisionOfSixteenDigitsNeverFallsInARestore(t *testing.T) {
 	awaitVoters(t, "", d)
 	if after := currentRevision(t, connect(t, "", d)); before < 1e15 || after <= before {
 		t.Errorf("the revision has gone from %d to %d", before, after)
+	}
+}
+
+func TestFreelistThatAReleaseStoredSurvivesUpgradeAndRollback(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	const keys, valueBytes = 48, 1 << 20                  // a small database stores no freelist
+	for _, release := range process.NeedReleases(t)[8:] { // those that store it
+		d := startCluster(t, release).Members[0]
+		want := map[string]string{}
+		// Each round frees pages, and reuses those that the previous program has listed.
+		for round, next := range []string{testkit.Sluice(t), release, testkit.Sluice(t)} {
+			client := connect(t, "", d)
+			for i := 0; i < keys; i += 1 + 3*round {
+				key := fmt.Sprint("k", i)
+				want[key] = strings.Repeat(string(rune('0'+round+i)), valueBytes)
+				check(t, errOf(client.Put(bounded(t), key, want[key])))
+			}
+			check(t, errOf(client.Delete(bounded(t), fmt.Sprint("k", round+1))))
+			delete(want, fmt.Sprint("k", round+1))
+			check(t, errOf(client.Compact(bounded(t), currentRevision(t, client), clientv3.WithCompactPhysical())))
+			check(t, d.Stop())
+			if !storesFreelist(t, databaseOf(d)) {
+				t.Fatalf("%s has stored no freelist", d.Program)
+			}
+			startAs(t, d, next)
+			got, err := connect(t, "", d).Get(bounded(t), "k", clientv3.WithPrefix())
+			check(t, err)
+			if len(got.Kvs) != len(want) {
+				t.Fatalf("%s serves %d keys, want %d", next, len(got.Kvs), len(want))
+			}
+			for _, kv := range got.Kvs {
+				if string(kv.Value) != want[string(kv.Key)] {
+					t.Fatalf("%s serves another value for %s", next, kv.Key)
+				}
+			}
+		}
+	}
+}
+
+// storesFreelist reads the newer of bbolt's two meta pages.
+func storesFreelist(t *testing.T, path string) bool {
+	t.Helper()
+	const pageSizeAt, freelistAt, txIDAt = 24, 48, 64
+	meta, err := os.ReadFile(path)
+	check(t, err)
+	order := binary.NativeEndian
+	if second := meta[order.Uint32(meta[pageSizeAt:]):]; order.Uint64(second[txIDAt:]) > order.Uint64(meta[txIDAt:]) {
+		meta = second
+	}
+	return order.Uint64(meta[freelistAt:]) != math.MaxUint64
+}
+
+func TestBackupsThatAReleaseMarkedAsContinuedExpire(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, release := range process.NeedReleases(t)[8:] { // those with the marker
+		dir := t.TempDir()
+		all := autoMembers(t, 1, "--backup-dir="+dir, "--backup-interval=200ms", "--backup-keep=2")
+		d := all[0]
+		d.Program = release
+		spawnAll(t, d)
+		awaitVoters(t, "", d)
+		awaitBackup(t, dir, putRevision(t, connect(t, "", d), "kept"))
+		loseDisks(t, d)
+		earlier := backupsIn(t, dir, "")
+
+		giveFlags(all, latest, "--backup-interval=1h") // the release then prunes nothing
+		spawnAll(t, d)
+		awaitVoters(t, "", d)
+		eventually(t, func(context.Context) error { return errOf(os.Stat(filepath.Join(dir, ".sluice-continued"))) })
+		check(t, d.Stop())
+		for _, path := range earlier {
+			check(t, errOf(os.Stat(path)))
+		}
+
+		d.Program = testkit.Sluice(t)
+		giveFlags(all, scrubContinuously, "--backup-interval=200ms")
+		spawnAll(t, d)
+		awaitVoters(t, "", d)
+		client := connect(t, "", d)
+		eventually(t, func(context.Context) error {
+			putRevision(t, client, "later")
+			for _, path := range earlier {
+				if _, err := os.Stat(path); err == nil {
+					return fmt.Errorf("%s has not expired", path)
+				}
+			}
+			return nil
+		})
 	}
 }
