@@ -72,13 +72,17 @@ func (s *survey) measureLoad(elapsed time.Duration, events float64) {
 	s.load.Store(&load)
 }
 
-// take ends a round. It returns the waiting that each sample stands for, and the mean latency.
-func (s *survey) take() (samples map[*request]time.Duration, mean time.Duration) {
+// take ends a round. It returns the waiting that each sample stands for, and the mean latency. If few is set, it uses
+// only half of the slots.
+func (s *survey) take(few bool) (samples map[*request]time.Duration, mean time.Duration) {
 	samples = map[*request]time.Duration{}
-	waited := time.Duration(s.waited.Load())
+	waited, step := time.Duration(s.waited.Load()), 1
+	if few {
+		step = 2
+	}
 	for i := range s.samples {
-		if r := s.samples[i].Swap(nil); r != nil {
-			samples[r] += waited / surveySamples
+		if r := s.samples[i].Swap(nil); r != nil && i%step == 0 {
+			samples[r] += waited / time.Duration(surveySamples/step)
 		}
 	}
 	return samples, time.Duration(s.waited.Swap(0) / max(s.requests.Swap(0), 1))
@@ -104,7 +108,7 @@ func (t *Tracer) runSurvey(ctx context.Context) {
 			t.counters.surveySkipped.Inc() // the next round's samples are drawn from these requests too
 			continue
 		}
-		samples, mean := t.survey.take()
+		samples, mean := t.survey.take(t.budget.Low(budget.Survey, now))
 		t.survey.busy.Store(len(samples) > 0)
 		if len(samples) == 0 {
 			continue

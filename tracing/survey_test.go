@@ -10,7 +10,7 @@ import (
 )
 
 func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
-	const rounds, fast = 1000, 300
+	const rounds, fast = 2000, 300
 	var s survey
 	var slow, all time.Duration
 	for round := range rounds {
@@ -21,7 +21,7 @@ func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
 				s.offer(&Trip{Method: "/etcdserverpb.KV/Compact", Arrived: ms(0), Compacted: ms(9000), Ended: ms(9000)})
 			}
 		}
-		samples, _ := s.take()
+		samples, _ := s.take(round%2 == 1)
 		for r, waited := range samples {
 			all += waited
 			if r.trip.Ended == ms(100) {
@@ -30,7 +30,7 @@ func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
 		}
 	}
 	if math.Abs(all.Seconds()-0.4*rounds) > 0.01 || math.Abs(slow.Seconds()/all.Seconds()-0.25) > 0.03 {
-		t.Errorf("the slow requests stand for %v of %v, want a quarter of 400 s", slow, all)
+		t.Errorf("the slow requests stand for %v of %v, want a quarter of 800 s", slow, all)
 	}
 }
 
