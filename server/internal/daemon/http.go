@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/text"
+	"sluice/server/internal/drain"
 	"sluice/server/rpc"
 )
 
@@ -30,6 +31,7 @@ type httpServer struct {
 	server   *http.Server // nil until it is served
 
 	connState func(net.Conn, http.ConnState) // may be nil
+	conns     drain.HTTP
 }
 
 func newHTTPServer(handler http.Handler) *http.Server {
@@ -40,8 +42,12 @@ func newHTTPServer(handler http.Handler) *http.Server {
 func (s *httpServer) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), httpShutdownTimeout)
 	defer cancel()
-	if s.server != nil && s.server.Shutdown(ctx) != nil {
-		_ = s.server.Close()
+	if s.server != nil {
+		s.conns.Disconnect() // net/http would wait for a connection that has sent no request
+		drain.ShutdownHTTP(ctx, s.server)
+		if ctx.Err() != nil {
+			_ = s.server.Close()
+		}
 	}
 	_ = s.listener.Close() // already closed if Serve has run
 }
@@ -97,6 +103,7 @@ func (d *Daemon) serveMetrics(handler http.Handler) {
 func (d *Daemon) serveHTTP(s *httpServer, handler http.Handler) {
 	s.server = newHTTPServer(handler)
 	s.server.ConnState = s.connState
+	s.conns.Track(s.server)
 	rpc.ServeHTTP2(s.server)
 	d.tasks.Go(func() {
 		if err := s.server.Serve(s.listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
