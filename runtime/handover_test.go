@@ -55,6 +55,28 @@ func TestStalledLeaderLeadsForAMinuteWhileNothingWaits(t *testing.T) {
 	})
 }
 
+func TestLeaderWhoseEveryWriteStallsHandsOverAfterAMinute(t *testing.T) {
+	disks := map[string]*faultyDisk{}
+	inCluster(t, 3, func(c *Config) {
+		disks[c.Name] = &faultyDisk{}
+		c.Disk = disks[c.Name]
+	}, func(t *testing.T, c *cluster) {
+		leader := c.members[c.leader()]
+		slow := &slowCluster{cluster: c, disks: []*faultyDisk{disks[leader.cfg.Name]}}
+		slow.slow(0, 3*time.Second)
+		defer slow.slow(0, 0)
+		defer slow.write(leader)()
+		wait.Advance(55 * time.Second)
+		if !leads(leader) {
+			t.Error("it has handed over within a minute")
+		}
+		wait.Advance(10 * time.Second)
+		if leads(leader) {
+			t.Error("it still leads")
+		}
+	})
+}
+
 func TestStalledLeaderHandsOverAtHalfOfABound(t *testing.T) {
 	const bound = 1 << 20
 	for name, change := range map[string]func(*Config){

@@ -1,7 +1,9 @@
 package replicate
 
 import (
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
 	"sluice/stages/wire"
 )
@@ -19,13 +21,18 @@ type sentAppends struct {
 	term uint64
 
 	// The last MsgApp with entries, including its repetitions.
-	open       bool   // the follower has neither acknowledged index since, nor been absent
+	open       bool   // it has been neither acknowledged nor given up as lost
 	index      uint64 // of the entry before the first
 	last       uint64
 	lastTerm   uint64
 	probeBytes int // of the largest repetition
 
 	discarded uint64 // the first entry of a probe that did not arrive although the empty probe did; 0 for none
+	doubted   bool   // a message may have been lost
+	resendAt  int    // the tick from which that may cause the whole probe to be sent again
+
+	snapshotSent     bool // since the follower's last MsgAppResp; see core_resend.go
+	snapshotWithheld bool
 
 	// The last MsgApp of any kind.
 	end    uint64 // index of its last entry, or the one that it follows
@@ -33,20 +40,25 @@ type sentAppends struct {
 	tick   int
 }
 
-// sendAppend sends what is new in a MsgApp from raft.
-func (c *core) sendAppend(m *raftpb.Message) {
+// sentTo returns the record for the receiver and the term of m.
+func (c *core) sentTo(m *raftpb.Message) *sentAppends {
 	s := c.sentAppends[m.GetTo()]
 	if s == nil || s.term != m.GetTerm() {
 		s = &sentAppends{term: m.GetTerm(), tick: -1}
 		c.sentAppends[m.GetTo()] = s
 	}
-	n := len(m.Entries)
+	return s
+}
+
+// sendAppend sends what is new in a MsgApp from raft.
+func (c *core) sendAppend(m *raftpb.Message) {
+	s, n := c.sentTo(m), len(m.Entries)
 	switch {
 	case n == 0:
 		if s.isNews(m) || s.tick != c.ticks {
 			c.transmitAppend(s, m)
 		}
-	case s.open && m.GetIndex() == s.index && s.discarded == s.index+1:
+	case s.open && m.GetIndex() == s.index && s.discarded == s.index+1 && c.probes(m.GetTo()):
 		m.Entries = m.Entries[:1]
 		if int64(c.ticks-s.tick)*c.allowanceBytes() >= entriesBytes(m.Entries) {
 			c.transmitAppend(s, m)
@@ -58,6 +70,14 @@ func (c *core) sendAppend(m *raftpb.Message) {
 		s.last, s.lastTerm = m.Entries[n-1].GetIndex(), m.Entries[n-1].GetTerm()
 		c.transmitAppend(s, m)
 	}
+}
+
+// probes reports whether raft is probing a follower.
+func (c *core) probes(id uint64) (probing bool) {
+	c.node.WithProgress(func(follower uint64, _ raft.ProgressType, progress tracker.Progress) {
+		probing = probing || follower == id && progress.State == tracker.StateProbe
+	})
+	return probing
 }
 
 // isNews reports whether m tells the follower more than the last MsgApp did.
@@ -94,31 +114,46 @@ func (c *core) repeatProbe(s *sentAppends, m *raftpb.Message) {
 	c.send(m) // last, because a follower that waits for its disk keeps only its newest rejection
 }
 
-// noteAcknowledgement ends the probe that a MsgAppResp accepts.
-func (c *core) noteAcknowledgement(m *raftpb.Message) {
+// noteAppendResponse ends the probe that a MsgAppResp accepts.
+func (c *core) noteAppendResponse(m *raftpb.Message) {
 	s := c.sentAppends[m.GetFrom()]
-	if s == nil || !s.open || s.term != m.GetTerm() || m.GetReject() || m.GetIndex() < s.index {
+	if s == nil || s.term != m.GetTerm() {
 		return
 	}
-	s.open = false
+	c.allowSnapshot(m.GetFrom(), s)
+	if !s.open || m.GetReject() || m.GetIndex() < s.index {
+		return
+	}
+	s.open, s.doubted = false, false
 	if s.probeBytes > 0 && m.GetIndex() == s.index {
 		s.discarded = s.index + 1
 	}
 }
 
-// noteReturn lets the whole probe go out once more to a follower that was silent for an election timeout. It has
-// probably missed the probe, and cannot say so before its next sync.
-func (c *core) noteReturn(id uint64) {
-	if s := c.sentAppends[id]; s != nil && c.ticks-c.heardAt[id] > c.set.ElectionTicks {
-		s.open = false
+// doubt notes that a follower was unreachable or silent. If it has missed a part of the probe, it cannot say so before
+// its next sync. It therefore gets the whole probe again, at most once per election timeout.
+func (c *core) doubt(id uint64) {
+	if s := c.sentAppends[id]; s != nil {
+		s.doubted = true
 	}
+}
+
+// unreachable tells raft that a MsgApp to a follower may have been lost.
+func (c *core) unreachable(id uint64) {
+	c.doubt(id)
+	c.node.ReportUnreachable(id)
 }
 
 // stepHeartbeatResponse keeps raft from collecting up to 1 MiB of entries for a probe that would have no new one.
 func (c *core) stepHeartbeatResponse(m *raftpb.Message) {
-	s := c.sentAppends[m.GetFrom()]
-	if s != nil && s.open && s.term == c.standing.Term && c.cannotGrow(s) {
-		c.log.singleAt = s.index + 1
+	if s := c.sentAppends[m.GetFrom()]; s != nil && s.term == c.standing.Term && c.standing.Leading {
+		c.awaitResponse(m.GetFrom(), s)
+		if s.doubted && c.ticks >= s.resendAt {
+			s.open, s.doubted, s.resendAt = false, false, c.ticks+c.set.ElectionTicks
+		}
+		if s.open && c.cannotGrow(s) {
+			c.log.singleAt = s.index + 1
+		}
 	}
 	_ = c.node.Step(m) // raft refuses the responses of unknown members
 	c.log.singleAt = 0

@@ -54,11 +54,12 @@
 // delays no request. A membership change waits for the sync, and so do the entries after it or after a received
 // snapshot. A follower's lead over its disk also ends where the leader stops sending: after 4,096 unacknowledged
 // messages, or after 1 MiB if the leader was elected during the stall. Such a leader sends only with each heartbeat.
-// A follower that does not even respond to heartbeats gets only etcd's 512 messages, or those of an election timeout.
 //
-// None of this costs more as reads or time go on. A leader sends each entry of a probe once, and a MsgApp without news
-// once per tick. A follower keeps no repeated frame, and one response of each kind per peer for its next write. If an
-// older leader or etcd repeats its probe, the follower delays its heartbeat responses, to 2 MiB per election timeout.
+// A stall costs no more as reads or time go on. A leader sends each entry of a probe once, a MsgApp without news once
+// per tick, and no second snapshot before a MsgAppResp. Once a follower has 512 unacknowledged messages and is silent
+// for an election timeout, it is only probed. A follower keeps no repeated frame, and one response of each kind per
+// peer for its next write. If an older leader or etcd repeats its probe, the follower delays its heartbeat responses,
+// which limits that to about 2 MiB per election timeout.
 //
 // The stored index is the last entry that is committed and synced here, together with a term in which it is committed.
 // Entries of a deposed leader stop counting as soon as they are replaced in memory. The database and the archive wait

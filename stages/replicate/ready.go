@@ -86,8 +86,8 @@ func (c *core) dispatch(m *raftpb.Message) {
 		c.confirmHeartbeat(m)
 		return
 	case raftpb.MsgSnap:
-		c.sent(m)
-		c.trails.Entries.SnapshotSent(m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex())
+		c.sendSnapshot(m)
+		return
 	case raftpb.MsgHeartbeat:
 		c.trails.beat(m)
 	case raftpb.MsgReadIndexResp:

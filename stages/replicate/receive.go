@@ -13,7 +13,7 @@ func (c *core) peer(in PeerInput) {
 	}
 	c.unsent(in.Unsent)
 	if in.Unreachable != 0 {
-		c.node.ReportUnreachable(in.Unreachable)
+		c.unreachable(in.Unreachable)
 	}
 	if in.Gone != 0 {
 		c.gone(in.Gone)
@@ -33,7 +33,9 @@ func (c *core) receive(m *raftpb.Message) {
 	}
 	if c.standing.Leading && c.within(m.GetFrom()) {
 		c.noteResponse(m)
-		c.noteReturn(m.GetFrom())
+		if c.ticks-c.heardAt[m.GetFrom()] > c.set.ElectionTicks {
+			c.doubt(m.GetFrom())
+		}
 		c.heardAt[m.GetFrom()] = c.ticks
 		c.out.acked = c.trails.hear(m, c.standing.Term, c.out.acked)
 	}
@@ -50,7 +52,7 @@ func (c *core) receive(m *raftpb.Message) {
 		m = c.skipCommitted(m)
 	case raftpb.MsgAppResp:
 		c.withholdDeparture(m)
-		c.noteAcknowledgement(m)
+		c.noteAppendResponse(m)
 	case raftpb.MsgHeartbeatResp:
 		c.stepHeartbeatResponse(m)
 		return
@@ -87,7 +89,7 @@ func (c *core) unsent(msgs []*raftpb.Message) {
 				c.refuse(entries, NoLeader)
 			}
 		case raftpb.MsgApp:
-			c.node.ReportUnreachable(m.GetTo())
+			c.unreachable(m.GetTo())
 		case raftpb.MsgSnap:
 			c.snapshotStatus(m.GetTo(), SnapshotFailed)
 		}

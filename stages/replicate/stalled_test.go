@@ -336,6 +336,82 @@ func TestMemberThatDiscardsEntriesIsSentOnlyOneAtATime(t *testing.T) {
 	}
 }
 
+func TestStalledMemberGetsAPieceOfItsProbeThatWasLost(t *testing.T) {
+	c := newCluster(t, 3, aheadOfDisk)
+	stalled, l := handOverFromStall(c)
+	for range 3 {
+		stalled.full = true // which loses the piece
+		l.put(c, 100)
+		c.tick(1)
+		stalled.full = false
+		l.c.peer(PeerInput{Unreachable: stalled.c.set.ID})
+		l.put(c, 100)
+		c.tick(l.c.set.ElectionTicks + 1)
+		if stalled.index != l.index {
+			t.Fatalf("the stalled member has applied entry %d of %d", stalled.index, l.index)
+		}
+	}
+}
+
+func TestCatchUpIsSentWholeAfterAHeartbeatResponseInTheSameTurn(t *testing.T) {
+	c := newCluster(t, 3, aheadOfDisk)
+	l := c.elect()
+	f := c.others(l)[0]
+	response := func(kind raftpb.MessageType) *raftpb.Message {
+		return &raftpb.Message{
+			Type: kind.Enum(), From: new(f.c.set.ID), To: new(l.c.set.ID), Term: new(l.c.standing.Term),
+			Index: new(f.c.log.last()),
+		}
+	}
+	c.isolate(f.c.set.ID)
+	l.c.node.ReportUnreachable(f.c.set.ID)
+	l.proposeEach(c, 1, 10)
+	l.c.peer(PeerInput{Messages: []*raftpb.Message{response(raftpb.MsgHeartbeatResp)}})
+	c.run()
+	c.heal()
+	l.c.peer(PeerInput{Messages: []*raftpb.Message{response(raftpb.MsgHeartbeatResp), response(raftpb.MsgAppResp)}})
+	c.run()
+	c.agree(upTo(10))
+}
+
+func TestMemberWithAStalledWALIsSentOneSnapshot(t *testing.T) {
+	c := newCluster(t, 3, func(s *Settings) { s.UnsyncedBytesMax, s.CatchUpEntries = 16<<20, 100 })
+	stalled, l := handOverFromStall(c)
+	snapshots, reported := 0, 0
+	c.sent = func(m *raftpb.Message) {
+		if m.GetType() == raftpb.MsgSnap {
+			snapshots++
+		}
+	}
+	pass := func(ticks int) {
+		for range ticks {
+			l.put(c, 100)
+			c.tick(1)
+			if l.wants {
+				l.wants = false
+				l.c.offered(l.snapshot(l.index))
+				c.run()
+			}
+			if reported < snapshots {
+				reported++
+				l.c.peer(PeerInput{Snapshot: SnapshotDelivered, To: stalled.c.set.ID})
+			}
+		}
+	}
+	pass(4 * transferElections * l.c.set.ElectionTicks)
+	if snapshots != 1 {
+		t.Errorf("%d snapshots were sent during the stall", snapshots)
+	}
+	c.isolate(stalled.c.set.ID) // its responses are lost, so the leader has to ask again
+	stalled.stalled = false
+	c.run()
+	c.heal()
+	pass(2 * l.c.set.ElectionTicks)
+	if snapshots != 2 || stalled.index != l.index {
+		t.Errorf("after %d snapshots, it has applied entry %d of %d", snapshots, stalled.index, l.index)
+	}
+}
+
 func TestLostProbeIsSentAgain(t *testing.T) {
 	c := newCluster(t, 3, aheadOfDisk)
 	l := c.elect()

@@ -26,7 +26,7 @@
 //     never ahead of it, even while a deposed leader's entries are replaced.
 //   - Messages follow the durability rules of package replicate.
 //   - A member that does not advance is sent at most three times the entries that it lacks, and once more for each
-//     MsgAppResp or silence. Beyond that, only one entry may be repeated per tick. Reads do not raise that bound.
+//     MsgAppResp, silence or connection failure. Beyond that, one entry may be repeated per tick. Reads add nothing.
 //   - No read is stale, no request is applied twice, and no refused request is applied.
 //   - A watch response has exactly the model's events up to the revision in its header, with their previous values.
 //   - No lease ends within its TTL of an acknowledged renewal, and its keys are deleted in one revision.

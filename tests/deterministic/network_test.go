@@ -58,6 +58,7 @@ func (t transport) Send(id uint64, msgs []*raftpb.Message) (refused []*raftpb.Me
 		switch {
 		case to.proc == nil && s.chance(0.5), s.chance(s.hazards.loss / 2):
 			refused = append(refused, m)
+			t.noteLoss(id)
 		case m.GetType() == raftpb.MsgSnap:
 			t.sendSnapshot(to, m)
 		case m.GetType() == raftpb.MsgProp && m.GetTerm() != 0:
@@ -163,6 +164,7 @@ func (p *process) receive(encoded []byte) error {
 // notify delivers a connection event.
 func (p *process) notify(in peer.Input) {
 	p.sim.after(p.sim.upTo(p.sim.latency), func() {
+		p.noteLoss(in.Unreachable)
 		p.do(func() error { return p.ports.Inbox.Receive(p.sim.ctx, in) })
 	})
 }

@@ -44,6 +44,13 @@ func (p *process) noteProgress(m *raftpb.Message) {
 	t.heardAt = p.sim.now
 }
 
+// noteLoss allows one more pass after a connection failure.
+func (p *process) noteLoss(to uint64) {
+	if t := p.traffic[to]; t != nil {
+		t.passes++
+	}
+}
+
 // checkTraffic bounds the bytes that go to a member which does not advance, by the size of the entries that it lacks.
 func (p *process) checkTraffic(m *raftpb.Message) {
 	if m.GetType() != raftpb.MsgApp {

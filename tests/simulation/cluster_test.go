@@ -31,9 +31,10 @@ type plan struct {
 	snapshotCount uint64
 	catchUp       uint64
 	segment       int64
-	logBytes      int64 // of the log in memory
-	unsynced      int64 // --raft-unsynced-bytes
-	queue         int   // messages on one way of the network
+	logBytes      int64         // of the log in memory
+	unsynced      int64         // --raft-unsynced-bytes
+	queue         int           // messages on one way of the network
+	stallMax      time.Duration // --disk-stall-max
 	faults        simnet.Faults
 	rng           *rand.Rand
 }
@@ -56,6 +57,7 @@ func newPlan(seed uint64) plan {
 	p.logBytes = []int64{0, 4 << 10, 64 << 10}[rng.IntN(3)]
 	p.faults.DelayMax = p.faults.DelayMin + time.Duration(rng.IntN(20000))*time.Microsecond
 	p.unsynced = []int64{2 << 10, 16 << 20, 16 << 20, 0}[seed%4]
+	p.stallMax = []time.Duration{0, time.Second, time.Second}[seed%3]
 	return p
 }
 

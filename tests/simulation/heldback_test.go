@@ -14,7 +14,7 @@ import (
 // A leader that has handed over cannot acknowledge its successor, which therefore sends it only 1 MiB.
 func TestCallsThatTheLeaderHoldsBackAreBlamedOnTheStalledDisk(t *testing.T) {
 	dir, p := t.TempDir(), newPlan(1)
-	p.members, p.unsynced, p.logBytes = 3, 16<<20, 0
+	p.members, p.unsynced, p.logBytes, p.stallMax = 3, 16<<20, 0, time.Second
 	bubble.Test(t, func(t *testing.T) {
 		cluster := startTraced(t, dir, p, tracing.Config{Slow: 200 * time.Millisecond, Spans: 1000})
 		stalled := cluster.leader()

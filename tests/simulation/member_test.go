@@ -96,6 +96,7 @@ func (c *cluster) add(initial string, founding bool) *member {
 		Heartbeat:           100 * time.Millisecond, Election: time.Second, PreVote: true,
 		SnapshotCount: c.plan.snapshotCount, CatchUpEntries: c.plan.catchUp, WALsMax: 5, SnapshotsMax: 5, LearnersMax: 1,
 		RequestBytesMax: 1572864, Version: members.Version{Major: 3, Minor: 7, Patch: 3}, TokenTTL: time.Minute,
+		DiskStallMax: c.plan.stallMax,
 		SegmentBytes: c.plan.segment, LogBytes: c.plan.logBytes, MappingBytes: 16 << 20, UnreadViews: 1,
 		UnsyncedBytes: c.plan.unsynced, Mailboxes: c.plan.boxes, Disk: m.disk, Logger: logger, Neighbours: neighbours{c, m},
 		Network: func(n runtime.NetworkConfig) (runtime.Network, error) {

@@ -13,15 +13,24 @@ const (
 	fasterBy = 2
 	// harmlessStallMax is how long a stalled leader keeps leading if nothing waits for its disk.
 	harmlessStallMax = time.Minute
+	// Stalled writes that are at most stallGapElections election timeouts apart count as one stall.
+	stallGapElections = 10
 )
 
-// stall returns the duration of a stall that is a reason to step down, or 0.
+// stall returns how long the stalled write has taken if it is a reason to step down, and otherwise 0.
 //
 // A stalled leader serves its clients without delay. As a follower, it could not acknowledge the new term, and would get
 // only 1 MiB more of the log. So it stays for as long as that costs nothing.
 func (s *stepDown) stall() time.Duration {
-	stall := s.cfg.Stall()
-	if stall == 0 || stall < harmlessStallMax && !s.cfg.Urgent() {
+	stall, now := s.cfg.Stall(), time.Now()
+	if stall == 0 {
+		return 0
+	}
+	if now.Sub(s.stalledAt) > stallGapElections*s.env.Election {
+		s.stalledSince = now.Add(-stall)
+	}
+	s.stalledAt = now
+	if now.Sub(s.stalledSince) < harmlessStallMax && !s.cfg.Urgent() {
 		return 0
 	}
 	return stall

@@ -43,6 +43,8 @@ type stepDown struct {
 	attempts backoff
 	failures int       // in a row
 	warnAt   time.Time // when to log that a fenced leader has no successor
+
+	stalledSince, stalledAt time.Time // the beginning of the latest stall, and when it was last seen
 }
 
 // RunStepDown transfers leadership while this member is unfit to lead and a better voter has caught up.
