@@ -11,6 +11,6 @@ func TestMain(m *testing.M) {
 	optional.Tests("mutants", "TestSearchFindsRemovedSafeguards", "TestSearchFindsPlantedBugsInRoles",
 		"TestSearchFindsRemovedSafeguardsOfScrubbing", "TestSearchFindsRemovedSafeguardsOfPacing",
 		"TestSearchFindsRemovedSafeguardsOfElections", "TestSearchFindsRemovedSafeguardsOfJoining",
-		"TestSearchFindsRemovedSafeguardsOfUnsyncedEntries")
+		"TestSearchFindsRemovedSafeguardsOfUnsyncedEntries", "TestSearchFindsRemovedSafeguardsOfRepeatedProposals")
 	os.Exit(m.Run())
 }
