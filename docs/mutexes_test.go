@@ -66,7 +66,7 @@ func hasMutex(declaration ast.Node) bool {
 }
 
 func TestDesignListsEveryMutexOfTheStages(t *testing.T) {
-	_, section, _ := strings.Cut(pages(t, repository)["docs/design.md"], "\n### Mutexes\n")
+	_, section, _ := strings.Cut(pages(t, repository)["stages/README.md"], "\n## Mutexes\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	var listed []string
 	for _, match := range qualifiedName.FindAllStringSubmatch(section, -1) {
@@ -75,12 +75,12 @@ func TestDesignListsEveryMutexOfTheStages(t *testing.T) {
 	declared := slices.Concat(mutexHolders(t, repository, "mailbox"), mutexHolders(t, repository, "stages"))
 	for _, name := range declared {
 		if !slices.Contains(listed, name) {
-			t.Errorf("%s has a mutex: add it to the section Mutexes of docs/design.md", name)
+			t.Errorf("%s has a mutex: add it to the section Mutexes of stages/README.md", name)
 		}
 	}
 	for _, name := range listed {
 		if !slices.Contains(declared, name) {
-			t.Errorf("%s has no mutex: remove it from the section Mutexes of docs/design.md", name)
+			t.Errorf("%s has no mutex: remove it from the section Mutexes of stages/README.md", name)
 		}
 	}
 }
