@@ -19,6 +19,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"sluice/server/rpc/electionpb"
+	"sluice/server/rpc/lockpb"
 )
 
 // handler serves a call of one method.
@@ -70,11 +73,18 @@ func forwarded(ctx context.Context) metadata.MD {
 	return out
 }
 
+// uncontendedMax is a member's default request timeout. The proxy cannot see whether a lock request waits for another
+// client, so it treats one as in flight for this long.
+const uncontendedMax = 7 * time.Second
+
 // call serves every call.
 func (p *proxy) call(_ any, down grpc.ServerStream) error {
 	method, _ := grpc.MethodFromServerStream(down)
 	begin := time.Now()
 	done := p.meters.begin(method)
+	if method == lockpb.Lock_Lock_FullMethodName || method == electionpb.Election_Campaign_FullMethodName {
+		defer p.locks.BeginFor(uncontendedMax)()
+	}
 	var err error
 	if h := p.handlers[method]; h != nil {
 		err = h(down)

@@ -77,6 +77,7 @@ type proxy struct {
 	sites    []*http.Server
 	calls    *drain.GRPC // of grpc
 	requests drain.HTTP  // of sites
+	locks    drain.Work  // recent requests for a lock or an election
 
 	ctx     context.Context // of watches, keepalives and tasks; ended by stop
 	cancel  context.CancelFunc
@@ -192,11 +193,12 @@ func (p *proxy) stop() {
 	p.client.Close()
 }
 
-// disconnect closes the connections that are left when only open-ended calls are, such as waits for a lock.
+// disconnect closes the connections that are left when only open-ended calls are, such as long waits for a lock.
 func (p *proxy) disconnect(ctx context.Context) {
 	sleep.For(ctx, drain.GoAwayWait)
 	p.calls.Wait(ctx)
 	p.requests.Wait(ctx)
+	p.locks.WaitSteps(ctx)
 	if sleep.For(ctx, drain.FlushWait) {
 		p.requests.Disconnect()
 		p.calls.Disconnect(p.grpc.Stop)

@@ -2,12 +2,16 @@ package proxy
 
 import (
 	"testing"
+	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/testkit/wait"
 	"sluice/server/rpc/electionpb"
+	"sluice/server/rpc/lockpb"
 )
 
 func TestDisconnectEndsForwardedCallsThatAreOpenEnded(t *testing.T) {
@@ -37,5 +41,29 @@ func TestDisconnectEndsForwardedCallsThatAreOpenEnded(t *testing.T) {
 	_, healthErr = health.Recv()
 	if status.Code(observeErr) != codes.Unavailable || status.Code(healthErr) != codes.Unavailable {
 		t.Errorf("the streams ended with %v and %v", observeErr, healthErr)
+	}
+}
+
+func TestDisconnectWaitsForARecentLockRequest(t *testing.T) {
+	p, address := startProxy(t, startMember(t), nil)
+	conn := dial(t, address)
+	locks, name := lockpb.NewLockClient(conn), []byte("name")
+	held, err := locks.Lock(patient(t), &lockpb.LockRequest{Name: name})
+	if err != nil {
+		t.Fatal(err)
+	}
+	outcome := make(chan error, 1)
+	go func() {
+		_, err := locks.Lock(patient(t), &lockpb.LockRequest{Name: name})
+		outcome <- err
+	}()
+	wait.For(t, "the second request's key", func() bool {
+		r, err := pb.NewKVClient(conn).Range(patient(t), &pb.RangeRequest{Key: name, RangeEnd: []byte("namf")})
+		return err == nil && r.Count == 2
+	})
+	time.AfterFunc(time.Second, func() { _, _ = locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: held.Key}) })
+	p.disconnect(patient(t))
+	if err := <-outcome; err != nil {
+		t.Errorf("the request was cut off: %v", err)
 	}
 }

@@ -156,3 +156,24 @@ func TestShutdownFailsNoCallThatRacesWithGoAway(t *testing.T) {
 		shutDown(t, s)()
 	})
 }
+
+func TestShutdownLetsALockThatNobodyHoldsFinish(t *testing.T) {
+	onEveryConnection(t, func(t *testing.T, s *testServer, conn *grpc.ClientConn) {
+		noError(pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: 1, TTL: 600}))(t)
+		proposing := make(chan struct{})
+		s.m.proposing.Store(new(sync.OnceFunc(func() {
+			close(proposing)
+			time.Sleep(800 * time.Millisecond) // longer than the stop serves open-ended calls
+		})))
+		ended := make(chan error, 1)
+		go func() {
+			_, err := lockpb.NewLockClient(conn).Lock(t.Context(), &lockpb.LockRequest{Name: []byte("n"), Lease: 1})
+			ended <- err
+		}()
+		<-proposing
+		shutDown(t, s)()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+}

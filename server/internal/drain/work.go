@@ -2,6 +2,7 @@ package drain
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,8 @@ func (g *group) begin() Step {
 }
 
 func (g *group) wait(ctx context.Context) {
+	earlier := &g.counts[(g.waits.Load()+1)%2] // an interrupted wait has left these steps
+	Until(ctx, func() bool { return earlier.Load() == 0 })
 	count := &g.counts[(g.waits.Add(1)-1)%2]
 	Until(ctx, func() bool { return count.Load() == 0 })
 }
@@ -46,6 +49,16 @@ type Work struct{ steps, handlers group }
 
 // Begin starts a step.
 func (w *Work) Begin() Step { return w.steps.begin() }
+
+// BeginFor starts a step that ends at the call of end, or after limit.
+func (w *Work) BeginFor(limit time.Duration) (end func()) {
+	endStep := sync.OnceFunc(w.Begin().End)
+	timer := time.AfterFunc(limit, endStep)
+	return func() {
+		timer.Stop()
+		endStep()
+	}
+}
 
 // handler is the state of a call that Work.Handle tracks. Only the call's goroutine uses it.
 type handler struct {

@@ -54,3 +54,16 @@ func TestLaterStepsDoNotProlongTheWait(t *testing.T) {
 		}
 	})
 }
+
+func TestStepOutlastsAnInterruptedWaitButNotItsLimit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var w Work
+		defer w.BeginFor(150 * time.Second)()
+		if first, second := returns(t, w.WaitSteps), returns(t, w.WaitSteps); first || second {
+			t.Errorf("within the limit, the first wait returned: %t, and the second: %t", first, second)
+		}
+		if !returns(t, w.WaitSteps) {
+			t.Error("the step outlasts its limit")
+		}
+	})
+}
