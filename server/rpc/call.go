@@ -86,14 +86,6 @@ func (c *call) receive(data mem.BufferSlice, pool mem.BufferPool) error {
 	}
 }
 
-// encoded returns the request's bytes, or nil if c is nil or has none.
-func (c *call) encoded() []byte {
-	if c == nil || c.buf == nil {
-		return nil
-	}
-	return c.buf.ReadOnlyData()
-}
-
 // free gives the request's bytes back.
 func (c *call) free() {
 	if c.buf != nil {

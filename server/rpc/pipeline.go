@@ -44,11 +44,6 @@ func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call
 			return false, err
 		}
 	}
-	if s.state.Has(serving.NoLeader) {
-		if err := s.state.Deflect(ctx, m.classOf(c), c.encoded()); err != nil {
-			return false, err
-		}
-	}
 	table := s.m.Tables().Members
 	version, learner := table.ClusterVersion(), table.IsLearner()
 	if !s.capable(version) {

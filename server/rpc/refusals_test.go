@@ -55,7 +55,7 @@ func impairedServer(t *testing.T, cause string, othersServe bool) *testServer {
 		s.m.raiseFence()
 	case "full":
 		s.m.fillVolume()
-	case "unready", "leaderless":
+	case "unready":
 		s.m.leader.Store(0)
 	case "removed":
 		s.m.removed.Store(true)

@@ -190,7 +190,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 // catches up accepts no connections, so that clients keep using the others.
 func (d *Daemon) startClients(ctx context.Context) {
 	ctx, d.cancelClients = context.WithCancel(ctx)
-	d.tasks.Go(func() { d.others.Run(ctx, d.member) })
+	d.tasks.Go(func() { d.others.Run(ctx, d.member.Ready()) })
 	d.tasks.Go(func() {
 		select {
 		case <-d.serving:

@@ -60,12 +60,8 @@ func TestManualHasTheTable(t *testing.T) {
 		if e.named != nil {
 			text = "`" + strings.TrimPrefix(status.Convert(e.named).Message(), "etcdserver: ") + "`"
 		}
-		whileOthersServe := describeCalls(t, e.leftToOthers)
-		if e.deflects != 0 {
-			whileOthersServe = describeCalls(t, e.deflects) + "‡"
-		}
 		want += strings.ReplaceAll(fmt.Sprintf("| %s | %s | %s | %s | %s |\n", name,
-			describeCalls(t, cmp.Or(e.refuses, e.ends)), whileOthersServe, text,
+			describeCalls(t, cmp.Or(e.refuses, e.ends)), describeCalls(t, e.leftToOthers), text,
 			describeChecks(Cause(c))), "  ", " ")
 	}
 	text, err := os.ReadFile(page)

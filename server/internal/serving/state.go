@@ -52,7 +52,6 @@ type State struct {
 	fencedCalls prometheus.Counter
 	heldBytes   atomic.Int64 // written by the calls in awaitReady
 	logins      loginRetries
-	deflections deflections
 
 	mu           sync.Mutex // guards the fields below: handlers and the monitor
 	calls        map[*Call]struct{}
@@ -116,19 +115,6 @@ func (s *State) Admit(ctx context.Context, class Class, requestBytes int, trip *
 		s.fencedCalls.Inc()
 	}
 	return cause.Refusal(class)
-}
-
-// Deflect returns an error if an admitted call should first try its client's other endpoints. request identifies the
-// call among others of its class, and may be nil.
-func (s *State) Deflect(ctx context.Context, class Class, request []byte) error {
-	for c := range causeCount {
-		// The cause is checked twice, because the end of an ordinary election is also evidence that others serve.
-		if table[c].deflects&class != 0 && s.Has(c) && s.cfg.OthersServe() && s.Has(c) && !s.Has(NotReady) &&
-			s.deflections.again(ctx, class, request) {
-			return table[c].noEffect
-		}
-	}
-	return nil
 }
 
 // awaitReady waits for only a small part of the call's deadline, because its client may have other endpoints. A client

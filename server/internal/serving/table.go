@@ -5,9 +5,6 @@
 //
 // Where a Sluice member refuses calls, an etcd member has usually exited or accepts no connections, so clients avoid
 // it. Sluice stays reachable for diagnosis. Its errors are therefore chosen so that clientv3 repeats the call.
-//
-// A member without a leader is different: in etcd, its calls wait, and succeed if a leader appears. So it refuses a
-// call only a few times, which is enough for clientv3 to try another endpoint, and then lets it wait.
 package serving
 
 //go:generate go test -run TestManualHasTheTable . -rewrite
@@ -52,7 +49,6 @@ const (
 type effect struct {
 	refuses      Class // these calls fail, and their clients are sent away unless the class is local
 	leftToOthers Class // likewise, but only while other members serve
-	deflects     Class // while others serve, etcd's Go client is asked a few times to repeat these calls
 	ends         Class // these streams and waiting calls end
 	fails        Probe
 	label        string // the state in sluice status; required if the cause refuses calls
@@ -75,11 +71,8 @@ var table = [causeCount]effect{
 	},
 	Stalled: {fails: Health | ReadyRead | grpcStrict},
 	// As in etcd, the read of /readyz waits for a leader, and fails only by its timeout.
-	// It refuses nothing for good and leaves watches open: a client without another endpoint must be able to wait.
-	NoLeader: {
-		deflects: Write | rangeRead | query | login, ends: NeedsLeader, fails: Health | grpcStrict,
-		named: rpctypes.ErrGRPCNoLeader, noEffect: unavailable("NO_LEADER", noEffectText),
-	},
+	// Its other calls wait: they succeed if a leader appears, and not every client would repeat a refused one.
+	NoLeader: {ends: NeedsLeader, fails: Health | grpcStrict, named: rpctypes.ErrGRPCNoLeader},
 	OutOfSpace: {
 		label:   "out of space",
 		refuses: data &^ stale, leftToOthers: stale, ends: data, fails: Health | ReadyRead | grpcHealth,

@@ -11,23 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"sluice/internal/sleep"
 )
-
-const (
-	// steadyPolls is the number of equal results after which a member without a leader polls less often.
-	steadyPolls = 4
-	// backoffMax is its longest pause, in intervals.
-	backoffMax = 16
-)
-
-// Member is the local member.
-type Member interface {
-	Ready() <-chan struct{}
-	Leader() uint64
-	LeaderChanged() <-chan struct{}
-}
 
 // Probe polls the other members. Set its fields before Run.
 type Probe struct {
@@ -42,66 +26,22 @@ type Probe struct {
 // together get ready a moment apart.
 func (p *Probe) Serving() bool { return p.streak.Load() >= 2 }
 
-// Run polls until m is ready, and from then on whenever it has no leader, until ctx ends. A member that gets ready, or
-// finds a leader, within one interval sends nothing.
-func (p *Probe) Run(ctx context.Context, m Member) {
-	p.pollDuring(ctx, p.Interval, func() {
+// Run polls until ready is closed or ctx ends. A member that is ready within one interval sends nothing.
+func (p *Probe) Run(ctx context.Context, ready <-chan struct{}) {
+	defer p.streak.Store(0)
+	for {
 		select {
-		case <-m.Ready():
 		case <-ctx.Done():
+			return
+		case <-ready:
+			return
+		case <-time.After(p.Interval):
+			p.poll(ctx)
 		}
-	})
-	for awaitLeader(ctx, m, false) {
-		p.pollDuring(ctx, backoffMax*p.Interval, func() { awaitLeader(ctx, m, true) })
 	}
 }
 
-// awaitLeader waits until m has a leader, or has none. It returns false if ctx ends first.
-func awaitLeader(ctx context.Context, m Member, present bool) bool {
-	for ctx.Err() == nil {
-		changed := m.LeaderChanged()
-		if (m.Leader() != 0) == present {
-			return true
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
-	return false
-}
-
-// pollDuring polls until wait returns, and then forgets the results. While they stay the same, the pause between two
-// polls doubles up to pauseMax.
-func (p *Probe) pollDuring(ctx context.Context, pauseMax time.Duration, wait func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var polling sync.WaitGroup
-	polling.Go(func() {
-		pause, repeats, last := p.Interval, 0, false
-		for sleep.For(ctx, pause) {
-			found := p.poll(ctx)
-			if found != last {
-				pause, repeats, last = p.Interval, 0, found
-			}
-			repeats++
-			if repeats >= steadyPolls {
-				pause = min(2*pause, pauseMax)
-			}
-			if found {
-				p.streak.Add(1)
-			} else {
-				p.streak.Store(0)
-			}
-		}
-	})
-	wait()
-	cancel()
-	polling.Wait()
-	p.streak.Store(0)
-}
-
-// poll reports whether another member is ready.
-func (p *Probe) poll(ctx context.Context) bool {
+func (p *Probe) poll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 4*p.Interval+time.Second)
 	defer cancel()
 	transport := &http.Transport{TLSClientConfig: p.TLS().Clone(), DisableKeepAlives: true}
@@ -116,7 +56,11 @@ func (p *Probe) poll(ctx context.Context) bool {
 		})
 	}
 	requests.Wait()
-	return found.Load()
+	if found.Load() {
+		p.streak.Add(1)
+	} else {
+		p.streak.Store(0)
+	}
 }
 
 func isReady(ctx context.Context, transport http.RoundTripper, url string) bool {
