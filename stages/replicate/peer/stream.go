@@ -116,20 +116,22 @@ func (s *stream) flush() (int, error) {
 		return 0, nil
 	}
 	const digits = "0123456789abcdef"
-	head := s.out.buf[:chunkHead]
-	for i, v := 7, size; i >= 0; i, v = i-1, v>>4 {
-		head[i] = digits[v&15]
+	head, start := s.out.buf[:chunkHead], 8
+	for v := size; v > 0; v >>= 4 { // without leading zeros, which are a twentieth of a heartbeat's packet
+		start--
+		head[start] = digits[v&15]
 	}
 	head[8], head[9] = '\r', '\n'
 	s.out.buf = append(s.out.buf, '\r', '\n')
 	var err error
 	if s.vectors && len(s.out.shared) > 0 {
 		s.bufs = s.out.buffers(s.bufs[:0])
+		s.bufs[0] = s.bufs[0][start:]
 		rest := s.bufs
 		err = s.writeVectors(&rest)
 		clear(s.bufs)
 	} else {
-		err = s.writeFlat(s.out.buf)
+		err = s.writeFlat(s.out.buf[start:])
 	}
 	s.out.reset(chunkHead)
 	return size, err

@@ -29,6 +29,8 @@ const (
 	Burst = 20 * time.Second
 	// RestMax bounds a rest, whatever the debt. After a longer one, the advice would report that the cause has ended.
 	RestMax = 1500 * time.Millisecond
+	// SlowTransfer is the duration of a query from which the burst is lost. A full link would take seconds to drain it.
+	SlowTransfer = 20 * time.Millisecond
 	// NarrowLinkBytesPerSecond is the least bandwidth that is assumed. A round trip can be long for other reasons.
 	NarrowLinkBytesPerSecond = 1_000_000 / 8
 )
@@ -76,7 +78,11 @@ func (b *Budget) Charge(use Use, c Cost, now int64) {
 	defer b.mu.Unlock()
 	cpu := time.Duration(float64(c.CPU) / b.cores)
 	link := min(c.Transfer, time.Duration(c.Bytes)*time.Second/NarrowLinkBytesPerSecond)
-	paid := max(b.paid[use], now-int64(Burst)) + Parts*int64(max(cpu, link))
+	burst := Burst
+	if c.Transfer >= SlowTransfer {
+		burst = RestMax
+	}
+	paid := max(b.paid[use], now-int64(burst)) + Parts*int64(max(cpu, link))
 	b.paid[use] = min(paid, now+int64(RestMax))
 }
 

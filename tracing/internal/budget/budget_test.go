@@ -63,3 +63,13 @@ func TestIdleTimeSavesUpOneBurstOnly(t *testing.T) {
 		t.Errorf("rests for %v", rest)
 	}
 }
+
+func TestSlowQueryEndsTheBurst(t *testing.T) {
+	for _, transfer := range []time.Duration{SlowTransfer - 1, SlowTransfer} {
+		b := New(1, 0)
+		b.Charge(Examine, Cost{Bytes: 100, Transfer: transfer}, 0)
+		if low := b.Low(Examine, 0); low != (transfer == SlowTransfer) || b.Rest(Examine, 0) > 0 {
+			t.Errorf("after a query of %v: low %t, rests for %v", transfer, low, b.Rest(Examine, 0))
+		}
+	}
+}
