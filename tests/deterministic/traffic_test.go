@@ -79,6 +79,9 @@ func (p *process) checkTraffic(m *raftpb.Message) {
 func (p *process) readInStall() {
 	s := p.sim
 	s.after(p.stallUnderLoad()/4, func() {
+		if !p.alive() {
+			return
+		}
 		p.transfer()
 		for range 24 {
 			s.after(s.upTo(min(3*election, s.healAt-s.now)), func() {
