@@ -152,6 +152,13 @@ func (p *process) checkRecovery() {
 	p.durable = now
 	p.checkLogMatching(boot.Term, boot.Entries)
 	p.checkCommittedKept()
+	// A crash within a batch can leave entries in the database that no member has reported as applied.
+	database, _ := p.stepped.DatabaseIndex()
+	for _, e := range boot.Entries {
+		if e.GetIndex() > s.history.last() && e.GetIndex() <= database {
+			p.checkApplied(e)
+		}
+	}
 	p.checkState()
 	// Quorums of configurations that are two changes apart need not overlap.
 	if n := p.confChanges(max(now.commit, uint64(len(s.founders)))+1, now.last()); n > 1 && !*outcomesOnly {
