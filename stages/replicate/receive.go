@@ -60,8 +60,11 @@ func (c *core) receive(m *raftpb.Message) {
 		c.notePreVote(m)
 	case raftpb.MsgVote:
 		c.noteRival(m)
+		c.rejectOutdatedVote(m)
 	case raftpb.MsgVoteResp:
 		c.noteVote(m, m.GetFrom())
+		c.stepVoteResponse(m)
+		return
 	case raftpb.MsgProp:
 		h := c.newHeld(m.GetEntries(), m.GetFrom())
 		h.term = m.GetTerm()
