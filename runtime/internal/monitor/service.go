@@ -50,7 +50,7 @@ type Service struct {
 
 	committed uint64 // at the last check; owned by Run
 
-	// In nanoseconds. Run writes them, and health probes read them.
+	// In nanoseconds. Run writes them. Health probes read them, and renew the grace.
 	grace atomic.Int64 // left for dialling the leader; none at the start
 	stuck atomic.Int64 // for which nothing has committed, with entries waiting or the leader silent
 }
@@ -74,10 +74,9 @@ func (s *Service) Run(ctx context.Context) error {
 
 func (s *Service) check() {
 	led := s.raft.Standing().Leader != 0
+	s.renewGrace()
 	if s.Undialled() {
 		s.grace.Add(-int64(s.env.Heartbeat))
-	} else if led {
-		s.grace.Store(int64(max(cutOffElections*s.env.Election, cutOffMin)))
 	}
 	_, last := s.raft.Log()
 	// A learner has no election timeout, so it remembers a dead leader until there is another.
@@ -90,6 +89,13 @@ func (s *Service) check() {
 	}
 }
 
+// renewGrace restores the whole grace while this member has a connection to its leader.
+func (s *Service) renewGrace() {
+	if leader := s.raft.Standing().Leader; leader != 0 && !s.links.ActiveSince(leader).IsZero() {
+		s.grace.Store(int64(max(cutOffElections*s.env.Election, cutOffMin)))
+	}
+}
+
 // Undialled reports whether this member knows a leader to which it has no connection of its own.
 func (s *Service) Undialled() bool {
 	leader := s.raft.Standing().Leader
@@ -98,6 +104,7 @@ func (s *Service) Undialled() bool {
 
 // CutOff returns an error while this voter cannot dial its leader. The leader itself is never cut off.
 func (s *Service) CutOff() error {
+	s.renewGrace() // a member that has passed a probe has its grace, even before the next check
 	if s.grace.Load() > 0 || !s.Undialled() {
 		return nil
 	}

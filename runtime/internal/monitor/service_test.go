@@ -76,3 +76,13 @@ func TestShortElectionTimeoutLeavesTimeToDialTheLeaderAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberThatPassedAProbeHasItsGraceBeforeTheFirstCheck(t *testing.T) {
+	f := &follower{leader: 2, dialled: time.Now()}
+	s := NewService(worker.Env{ID: 1, Heartbeat: 100 * time.Millisecond, Election: time.Second}, f, f)
+	before := s.CutOff()
+	f.dialled = time.Time{}
+	if after := s.CutOff(); before != nil || after != nil {
+		t.Errorf("before its leader died: %v; just after that: %v", before, after)
+	}
+}
