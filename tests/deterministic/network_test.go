@@ -56,7 +56,7 @@ func (t transport) Send(id uint64, msgs []*raftpb.Message) (refused []*raftpb.Me
 		t.checkMessage(m)
 		t.checkTraffic(m)
 		switch {
-		case to.proc == nil && s.chance(0.5), s.chance(s.hazards.loss / 2):
+		case to.proc == nil && (s.refusing || s.chance(0.5)), s.chance(s.hazards.loss / 2):
 			refused = append(refused, m)
 			t.noteLoss(id)
 		case m.GetType() == raftpb.MsgSnap:

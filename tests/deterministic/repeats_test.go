@@ -28,7 +28,7 @@ func (s *simulation) drawPrograms() {
 
 // connection returns the process at the other end of the stream to a member, or nil. It may have died unnoticed.
 func (p *process) connection(to *member) *process {
-	if p.streams[to] == nil || p.sim.chance(0.3) {
+	if p.streams[to] == nil || p.sim.refusing || p.sim.chance(0.3) {
 		p.streams[to] = to.proc
 	}
 	return p.streams[to]
@@ -165,7 +165,7 @@ func TestWritesThroughOtherMembersSurviveTheLeadersLoss(t *testing.T) {
 		name string
 		lose func(*process)
 	}{
-		{"killed", (*process).crash},
+		{"killed", func(p *process) { p.sim.refusing = true; p.crash() }},
 		{"hands over", (*process).transfer},
 		{"vanishes", func(p *process) { cut(p, func(from, to *member) bool { return from == p.member || to == p.member }) }},
 		{"hears no peer", func(p *process) { cut(p, func(_, to *member) bool { return to == p.member }) }},

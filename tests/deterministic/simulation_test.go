@@ -42,6 +42,7 @@ type simulation struct {
 	valueBytesMax int
 	origins       []origin // of membership changes
 	programs      []program
+	refusing      bool // the machine of a crashed member stays up: it closes the connections, and refuses new ones
 	tight         bool // the volumes have room for the log, but not for a second copy of the database
 
 	members  []*member // every machine, including those that never joined or were removed
