@@ -46,7 +46,7 @@ type Config struct {
 	TickAdvance    bool // --initial-election-tick-advance
 	SnapshotCount  uint64
 	CatchUpEntries uint64
-	DiskStallMax   time.Duration // --disk-stall-max; with 0, a stalled leader keeps leading while nothing waits
+	DiskStallMax   time.Duration // --disk-stall-max; with 0, a stalled leader may keep leading for up to a minute
 	WALsMax        uint
 	SnapshotsMax   uint
 	LearnersMax    int

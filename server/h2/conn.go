@@ -78,7 +78,7 @@ type conn struct {
 	hushed   bool // all is written that will be
 	recvLeft int  // of the connection's window, for the client
 
-	stopping bool      // the server is
+	stopping bool      // the server has begun a graceful stop
 	cut      bool      // calls were cancelled without a status, so the client waits for the connection's end
 	largeAt  time.Time // when a call that is not open-ended last sent a large frame
 

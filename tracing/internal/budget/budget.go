@@ -2,7 +2,7 @@
 // deepen it.
 //
 // Each Use may take a hundredth of the member's CPU limit and a hundredth of its link's time. It can save up for a
-// burst. Work is charged when it is done, and the Use then rests until it has paid off its debt.
+// burst. Work is charged when it is done, and the Use then rests to pay off its debt, for at most RestMax.
 package budget
 
 import (
