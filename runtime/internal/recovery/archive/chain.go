@@ -65,6 +65,7 @@ func (p *pace) segmentEnded(took time.Duration, bytes int64, err error) {
 
 func (c *core) setBase(base format.Base, keys string, at time.Time) {
 	c.base, c.baseKeys, c.baseAt, c.segments, c.bytes = base, keys, at, 0, 0
+	c.broken = nil
 	if base.Index != 0 {
 		c.baseIndex, c.used = base.Index, true
 	}

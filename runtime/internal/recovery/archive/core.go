@@ -117,7 +117,8 @@ type uploader struct {
 	endTime  time.Time       // of that entry in the archive
 	reach    uint64          // the log is uploaded up to here even if it changes nothing
 	full     bool            // the last segment left a backlog
-	failed   []mark          // of a segment that is sent again as it was, to replace what the failure has left
+	failed   []mark          // to send again: a whole segment, to replace what its failure has left, or its first group
+	broken   error           // why the log cannot continue until the next base
 	expired  uint64          // what the last pruning was for
 	oldest   time.Time
 	recorded announce.Idle // what the archive said when the epoch began
@@ -303,10 +304,12 @@ func (c *core) uploaded(now time.Time, marks []mark, segment format.Segment, byt
 		c.logging.succeed(now)
 	case errors.Is(err, errGap):
 		c.logging.succeed(now)
-		c.cursor, c.rootless = format.Position{}, false
+		c.cursor, c.rootless, c.broken = format.Position{}, false, err
 	case err != nil:
 		c.logging.fail(now, err, retryDelayMax)
-		if bytes <= c.segmentBytes() && !errors.Is(err, store.ErrTooLarge) {
+		if errors.Is(err, store.ErrTooLarge) {
+			c.failed = marks[:1] // the size limit does not cover the first group, which may be too large by itself
+		} else if bytes <= c.segmentBytes() {
 			c.failed = marks
 		}
 	default:

@@ -67,6 +67,8 @@ func (c *core) blocked(now time.Time) (text string, lasting bool) {
 		return c.surveying.trouble(now, hungAfter)
 	case (c.cursor.Index == 0 || c.rootless) && c.basing.failure != nil:
 		return c.basing.trouble(now, stuckAfter)
+	case c.cursor.Index == 0 && c.broken != nil:
+		return c.broken.Error(), false
 	}
 	return c.logging.trouble(now, hungAfter)
 }
