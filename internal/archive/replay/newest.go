@@ -3,6 +3,7 @@ package replay
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -11,39 +12,48 @@ import (
 	"sluice/internal/archive/store"
 )
 
-// States returns the end of each history at a location, which may have none. It reads only names, so it needs no key.
-func States(ctx context.Context, l store.Location) (_ []saved.State, err error) {
-	a := &archive{source: Source{Location: l}}
-	if a.store, err = store.Open(l); err != nil {
-		return nil, err
-	}
-	if err := a.findHistories(ctx); err != nil {
-		return nil, err
-	}
-	return a.states(ctx)
-}
-
-// states has the order of a.histories.
-func (a *archive) states(ctx context.Context) (states []saved.State, err error) {
+// states has the order of a.histories. ends holds the last entry of each history in an earlier listing, and may be nil.
+func (a *archive) states(ctx context.Context, ends map[string]uint64) (states []saved.State, err error) {
 	for _, h := range a.histories {
 		state := saved.State{Path: a.source.URL, Timeline: h.Name, Began: h.Began}
-		if n := len(h.bases); n > 0 {
-			if err := h.list(ctx, n-1, n); err != nil {
+		if len(h.bases) > 0 {
+			end, err := h.findEnd(ctx, ends[h.Name])
+			if err != nil {
 				return nil, err
 			}
 			idle, err := h.listIdle(ctx)
 			if err != nil {
 				return nil, err
 			}
-			state.FirstRevision, state.Revision, state.Time = h.bases[0].Revision, h.newest.Revision, h.newest.Time
+			state.FirstRevision = h.bases[0].Revision
+			state.Index, state.Revision, state.Time = end.Index, end.Revision, end.Time
 			// A cluster without writes still runs, and a copy that began meanwhile is not its successor.
-			if until := format.IdleUntil(idle, h.newest); until.After(state.Time) {
+			if until := format.IdleUntil(idle, end); until.After(state.Time) {
 				state.Time = until
 			}
 		}
 		states = append(states, state)
 	}
 	return states, nil
+}
+
+// findEnd returns the last point of any object. It lists the log from the entry seen, or else from the newest base.
+func (h *history) findEnd(ctx context.Context, seen uint64) (format.Point, error) {
+	base := h.bases[len(h.bases)-1]
+	within := store.Span{After: format.IndexBound(max(seen, base.Index+1))}
+	names, err := h.archive.list(ctx, path.Join(h.Name, format.LogDir), within)
+	if err != nil {
+		return format.Point{}, err
+	}
+	for _, name := range slices.Backward(names) {
+		if segment, ok := format.ParseSegment(name); ok {
+			return segment.Point, nil
+		}
+	}
+	if seen > base.Index { // that segment has been deleted
+		return h.findEnd(ctx, 0)
+	}
+	return base.Point, nil
 }
 
 // Chosen returns the name of the history that a restore from s would use.
@@ -64,7 +74,7 @@ func (s Source) openOne(ctx context.Context) (*history, error) {
 	if len(a.histories) == 1 {
 		return a.histories[0], nil
 	}
-	states, err := a.states(ctx)
+	states, err := a.states(ctx, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -27,6 +27,7 @@ type State struct {
 	Timeline      string    `json:"-"`
 	Began         time.Time `json:"-"`
 	FirstRevision int64     `json:"-"`
+	Index         uint64    `json:"-"` // of its last log entry
 }
 
 // String says what and where the state is.
@@ -41,12 +42,15 @@ func (s State) String() string {
 	return fmt.Sprintf("revision %d of %s in %s", s.Revision, s.Time.UTC().Format(time.RFC3339), place)
 }
 
+// Misdated reports whether the state is dated in the future, by more than clocks may differ.
+func (s State) Misdated(now time.Time) bool { return s.Time.Sub(now) > skewMax }
+
 // Settings returns the settings that restore exactly this state. They would restore it again after the next loss, so a
 // message that gives them must also give [Unpin].
 func (s State) Settings() string {
 	settings := "--initial-restore=" + text.Quote(s.Path)
 	if s.Timeline != "" {
-		settings += " --initial-restore-flags=--timeline=" + s.Timeline
+		settings += " and with --timeline=" + s.Timeline + " added to --initial-restore-flags" // which may name the key
 	}
 	return settings
 }

@@ -71,3 +71,10 @@ func TestDoubtNamesTheNewestStateOfEachCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsOfATimelineKeepTheOtherRestoreFlags(t *testing.T) {
+	const want = "--initial-restore=/archive and with --timeline=t added to --initial-restore-flags"
+	if got := (State{Path: "/archive", Timeline: "t"}).Settings(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

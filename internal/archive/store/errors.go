@@ -40,6 +40,11 @@ func Permanent(err error) bool {
 	}, func(kind error) bool { return errors.Is(err, kind) })
 }
 
+// Denied reports whether err is a lack of permission.
+func Denied(err error) bool {
+	return Permanent(err) && (responseOf(err).StatusCode == http.StatusForbidden || errors.Is(err, fs.ErrPermission))
+}
+
 func refusesCertificate(err error) bool {
 	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
 	return ok

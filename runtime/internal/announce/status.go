@@ -37,6 +37,8 @@ type Status struct {
 	PromotesStandbys   bool `json:"promotesStandbys,omitempty"`   // announced only with Auto
 	ClientCertificates bool `json:"clientCertificates,omitempty"` // its clients need one; announced only with Auto
 
+	Founding *Founding `json:"founding,omitempty"` // nil up to release 0.9.0; never modified
+
 	Stored  uint64 `json:"stored,omitempty"`  // the last committed entry on its disk; older releases have only Applied
 	Due     uint64 `json:"-"`                 // an entry that some member had applied two polls before this status
 	Stalled bool   `json:"stalled,omitempty"` // its disk does not respond

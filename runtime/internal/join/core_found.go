@@ -52,9 +52,9 @@ func (c *core) found(responses []response, before []members.Member) step {
 		setting := ""
 		switch founder.Name {
 		case c.self.Name:
-			setting = founder.ignores(a)
+			setting = founder.Ignores(a.Founding)
 		case a.Name:
-			setting = founder.ignores(c.self)
+			setting = founder.Ignores(c.self.Founding)
 		}
 		if setting != "" {
 			return disagrees(c.contacts[i], "differs in "+setting+", which "+founder.Name+" needs as the first voter by name")
@@ -93,19 +93,6 @@ func (c *core) disagreement(m members.Member, a applicant) string {
 		return "has another --initial-cluster, " + a.List
 	case a.Proof != a.proof(c.token):
 		return "has another --initial-cluster-token"
-	}
-	return ""
-}
-
-// ignores names a setting of other that the founder a would not apply, or returns "".
-func (a applicant) ignores(other applicant) string {
-	switch {
-	case other.Restores && (!a.Restores || a.Latest && !other.Latest):
-		return "--initial-restore"
-	case a.Latest && other.Archive != "" && other.Archive != a.Archive:
-		return "--archive-url"
-	case other.SetsRoot && !a.SetsRoot:
-		return "--initial-root-password-file"
 	}
 	return ""
 }

@@ -14,6 +14,7 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/saved"
+	"sluice/internal/archive/store"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/runtime/internal/recovery/backup"
@@ -100,7 +101,7 @@ func (s *Seeker) loadLatest(ctx context.Context, first *restore.First, source re
 	}
 	latest, err := saved.Latest(states)
 	if doubt, ok := errors.AsType[*saved.Doubt](err); ok {
-		return explainDoubt(doubt)
+		return explainDoubt(doubt, time.Now())
 	}
 	if latest.Holder != "" {
 		return fmt.Errorf("the newest state is the backup %s on %s. Copy it under that name to this member's "+
@@ -129,16 +130,20 @@ func (s *Seeker) loadLatest(ctx context.Context, first *restore.First, source re
 	return nil
 }
 
-func explainDoubt(d *saved.Doubt) error {
+func explainDoubt(d *saved.Doubt, now time.Time) error {
 	switch {
 	case d.Highest.Revision == 0:
 		return fmt.Errorf("%w. To start empty, move it out of the archive", d)
 	case d.Incomplete():
 		return fmt.Errorf("%w. To give up its writes and go back to %s, move it out of the archive", d, d.Highest)
 	}
-	return fmt.Errorf("%w. Restoring one gives up the writes that only the other has. Move the other one away, or "+
+	clock := ""
+	if d.Highest.Misdated(now) || d.Other.Misdated(now) {
+		clock = " A date is in the future, so a clock is or was wrong."
+	}
+	return fmt.Errorf("%w.%s Restoring one gives up the writes that only the other has. Move the other one away, or "+
 		"restart this member with the settings of revision %d (%s) or of revision %d (%s). %s",
-		d, d.Highest.Revision, d.Highest.Settings(), d.Other.Revision, d.Other.Settings(), saved.Unpin)
+		d, clock, d.Highest.Revision, d.Highest.Settings(), d.Other.Revision, d.Other.Settings(), saved.Unpin)
 }
 
 // explainForeign is for a state from other peer URLs. If there are others, one may be this cluster's own: a copy that
@@ -161,8 +166,13 @@ func explainUnreadable(state saved.State, identityFile string, err error) error 
 	case encrypted && identityFile == "":
 		return fmt.Errorf("%s is encrypted. Restart this member with the private key in a file, and with "+
 			"--initial-restore-flags=--identity=FILE", state)
-	case encrypted, pathErr != nil && pathErr.Path == identityFile && errors.Is(err, fs.ErrNotExist):
+	case encrypted:
+		return fmt.Errorf("%s needs another private key than those in its --identity file. Put it into %s; no restart "+
+			"is needed", state, identityFile)
+	case pathErr != nil && pathErr.Path == identityFile && errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%s needs its private key. Put it into %s; no restart is needed", state, identityFile)
+	case store.Denied(err):
+		return fmt.Errorf("cannot read %s: %w. %s; no restart is needed", state, err, restorable.GrantRead)
 	}
 	return fmt.Errorf("cannot read %s: %w. It keeps trying. If that state is damaged for good, restore an earlier one, "+
 		"which loses the later writes, as in docs/runbooks.md#restore-a-cluster", state, err)
@@ -181,16 +191,23 @@ func (s *Seeker) markContinued(p *backup.Predecessor) {
 	}()
 }
 
-// notePassedOver adds to the notice what a founder without latest does not restore.
-func (s *Seeker) notePassedOver(ctx context.Context, first *restore.First, peers []applicant) {
-	ctx, cancel := context.WithTimeout(ctx, restorable.GlanceMax)
+// listingMax is how long a restore from a fixed source waits for the saved revisions. It then estimates them.
+const listingMax = 10 * time.Second
+
+// notePassedOver adds to the notice what a founder without latest does not restore, and finds the revision to exceed.
+func (s *Seeker) notePassedOver(ctx context.Context, first *restore.First, source restore.Config, peers []applicant) {
+	patience := restorable.GlanceMax
+	if source.BumpByClock {
+		patience = listingMax
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	states, err := s.savedStates(ctx, peers)
 	if errors.Is(err, errNoDirectory) {
 		err = nil
 	}
 	highest, _ := saved.Latest(states) // clients may have seen its revision, even if it is not the newest
-	first.Used = highest.Revision
+	first.Used, first.Unlisted = highest.Revision, err != nil
 	s.origin += restorable.PassedOver(first.Restored, states, err)
 	if other, ok := find(peers, func(a applicant) bool { return a.Source != "" && a.Source != s.Source }); ok {
 		s.origin += fmt.Sprintf(" It ignored the --initial-restore of %s, which is %s.", other.Name, other.Source)

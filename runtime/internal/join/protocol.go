@@ -47,17 +47,14 @@ type applicant struct {
 	Proof    string   `json:"proof"`             // of --initial-cluster-token
 	Cluster  uint64   `json:"cluster,omitempty"` // that it asks to join
 
-	List     string `json:"list"` // --initial-cluster in canonical form
-	Restores bool   `json:"restores,omitempty"`
-	SetsRoot bool   `json:"setsRoot,omitempty"`
+	announce.Founding
+	List     string `json:"list"`               // --initial-cluster in canonical form
 	Progress string `json:"progress,omitempty"` // of the founder's restore
 
 	// Release 0.7.0 has none of these.
 	Role        announce.Role `json:"role,omitempty"` // empty for a voter
 	LearnersMax int           `json:"learnersMax,omitempty"`
-	Source      string        `json:"source,omitempty"` // --initial-restore, unless that is latest
-	Latest      bool          `json:"latest,omitempty"`
-	Archive     string        `json:"archive,omitempty"` // --archive-url
+	Source      string        `json:"source,omitempty"`  // --initial-restore, unless that is latest
 	Backups     *backups      `json:"backups,omitempty"` // nil until it has looked
 
 	// Release 0.8.0 lacks this. It is set once the founder has loaded the latest state.

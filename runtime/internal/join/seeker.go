@@ -46,10 +46,21 @@ type Options struct {
 	Source string
 	// Latest selects the newest state in the cluster's archive and backups. Restore then gives only the options.
 	Latest bool
+	// IdentityFile is the archive's key file in what Restore returns. If it exists, a running member checks that it fits.
+	IdentityFile string
 	// Founded says that the cluster has existed. The member may join it, but does not found another.
 	Founded bool
 	// ClientCertificates says that this member's clients need a certificate.
 	ClientCertificates bool
+}
+
+// Founding returns the settings with which a member would found a cluster. o is nil for a member without auto.
+func Founding(o *Options, places restorable.Places) announce.Founding {
+	f := announce.Founding{Archive: strings.TrimRight(places.Archive.URL, "/")}
+	if o != nil {
+		f.Restores, f.Latest, f.SetsRoot = o.Restore != nil, o.Latest, o.RootPassword != nil
+	}
+	return f
 }
 
 // Seeker finds the place of a member without data.
@@ -158,9 +169,8 @@ func (s *Seeker) begin(ctx context.Context, previous bootstrap.Place) error {
 			c.contacts = append(c.contacts, m)
 		}
 	}
-	c.self.List, c.self.Restores, c.self.SetsRoot = strings.Join(list, ","), s.Restore != nil, s.RootPassword != nil
-	c.self.LearnersMax, c.self.Latest = s.LearnersMax, s.Latest
-	c.self.Archive = strings.TrimRight(s.Saved.Archive.URL, "/")
+	c.self.List, c.self.LearnersMax = strings.Join(list, ","), s.LearnersMax
+	c.self.Founding = Founding(&s.Options, s.Saved)
 	if s.Role != announce.Voter {
 		c.self.Role = s.Role
 	}

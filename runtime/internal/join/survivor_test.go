@@ -52,7 +52,8 @@ func TestUnreadableStateNeverMakesTheOperatorPinASource(t *testing.T) {
 		want     string
 	}{
 		{"", format.ErrEncrypted, "--identity=FILE"},
-		{file, format.ErrEncrypted, "Put it into " + file},
+		{file, format.ErrEncrypted, "another private key than those in its --identity file. Put it into " + file},
+		{file, os.ErrPermission, "read permission"},
 		{file, missing, "Put it into " + file},
 		{"another", missing, "It keeps trying"},
 		{file, errors.New("connection refused"), "It keeps trying"},

@@ -1,43 +1,48 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
+	"sluice/internal/archive/replay"
+	"sluice/internal/condition"
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/join"
 	"sluice/runtime/internal/restorable"
-	"sluice/stages/apply/members"
 )
 
 // RestoreCheck builds the worker that reports whether the cluster would return from a total loss. Without
-// --initial-restore, nobody expects that, and clusters may share an archive.
+// --initial-restore, clusters may share an archive, so the member only compares its settings with its peers'.
 func (w *Workers) RestoreCheck() func(context.Context) error {
 	places := restorable.Places{Archive: w.cfg.Archive.Location, BackupDir: w.cfg.BackupDir}
-	if w.cfg.Auto == nil || w.cfg.Auto.Restore == nil || !places.Any() {
+	founding := join.Founding(w.cfg.Auto, places)
+	w.Board.Update(func(s *announce.Status) { s.Founding = &founding })
+	w.env.Conditions.Probe("founding", func() []condition.Condition {
+		return restorable.CheckSettings(w.env.ID, w.announcedMembers())
+	})
+	if !founding.Restores || !places.Any() {
 		return off
 	}
-	store := w.stages.Store
-	check := &restorable.Check{Env: w.env, Ready: w.stages.Ready}
-	check.Places = func() restorable.Places {
-		voters := store.Tables().Members.Voters()
-		voters = slices.DeleteFunc(slices.Clone(voters), func(m members.Member) bool { return m.Name == "" })
-		slices.SortFunc(voters, func(a, b members.Member) int { return cmp.Compare(a.Name, b.Name) })
-		if len(voters) > 0 && voters[0].ID == w.env.ID {
-			return places
-		}
-		return restorable.Places{BackupDir: places.BackupDir}
-	}
-	check.Cluster = func(ctx context.Context) (cluster restorable.Cluster, err error) {
-		if err := w.barrier(ctx); err != nil {
-			return cluster, err
-		}
-		cluster.Revision = store.Revision()
-		for _, m := range store.Tables().Members.List() { // the members adopt the latest name
-			if s, _ := w.Board.Peer(m.ID); s.Archive != nil {
-				cluster.Timeline = max(cluster.Timeline, s.Archive.History)
+	check := &restorable.Check{
+		Env: w.env, Ready: w.stages.Ready, BackupDir: places.BackupDir,
+		Latest: founding.Latest, IdentityFile: w.cfg.Auto.IdentityFile,
+		Founds: func() bool { return restorable.Founder(w.announcedMembers()).ID == w.env.ID },
+		Cluster: func(ctx context.Context) (restorable.Cluster, error) {
+			if err := w.barrier(ctx); err != nil {
+				return restorable.Cluster{}, err
 			}
-		}
-		return cluster, nil
+			return restorable.ClusterOf(w.stages.Store.Revision(), w.announcedMembers()), nil
+		},
+	}
+	if places.Archive.URL != "" {
+		check.Archive = &replay.Monitor{Location: places.Archive}
 	}
 	return check.Run
+}
+
+func (w *Workers) announcedMembers() (all []restorable.Member) {
+	for _, m := range w.stages.Store.Tables().Members.List() {
+		status, _ := w.Board.Peer(m.ID)
+		all = append(all, restorable.Member{Member: m, Status: status})
+	}
+	return all
 }

@@ -6,6 +6,9 @@ import (
 	"sluice/internal/archive/saved"
 )
 
+// GrantRead is the advice for a member that is denied a saved state.
+const GrantRead = "Give this member read permission, which on S3 is s3:GetObject"
+
 // PassedOver returns the sentences of a notice about the saved states that a start at revision has left out, or "".
 // err is that of the listing.
 func PassedOver(revision int64, states []saved.State, err error) string {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -12,7 +14,6 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/saved"
-	"sluice/internal/archive/store"
 	"sluice/internal/condition"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
@@ -46,6 +47,7 @@ func TestFindingNamesTheStateThatIsNotThisClusters(t *testing.T) {
 		"a second writer is beginning": {[]saved.State{own, timeline(150, 0, 0, 0)}, "has begun the timeline " + empty.Timeline},
 		"another cluster's backup":     {[]saved.State{own, file(150, 3e12)}, "f150"},
 		"a copy that writes right now": {[]saved.State{own, file(1000, 3e12)}, "f1000"},
+		"a clock was ahead":            {[]saved.State{own, file(9000, 58)}, "f9000 is dated in the future"},
 		"it started empty":             {[]saved.State{own, timeline(-50, -10, 1, 900)}, "revision 900"},
 	} {
 		got := judge(row.states, Cluster{Revision: 250, Timeline: own.Timeline}, second(1000))
@@ -92,31 +94,47 @@ func TestLifeOfOneClusterIsNeverAFindingAndRestoresItsLastState(t *testing.T) {
 // checked is a running Check over a store that the test controls.
 type checked struct {
 	conditions condition.Set
+	timeline   string
 
-	mu       sync.Mutex
-	states   []saved.State
-	err      error
-	took     time.Duration
-	listings int
+	mu        sync.Mutex
+	states    []saved.State
+	err       error
+	took      time.Duration
+	behind    time.Duration // how late the store lists an object
+	accessErr error
+	listings  int
 }
 
+func (c *checked) States(ctx context.Context) ([]saved.State, error) {
+	c.mu.Lock()
+	c.listings++
+	states, took, err := slices.Clone(c.states), c.took, c.err
+	states = append(states, saved.State{Timeline: c.timeline, Revision: 9, Index: indexAt(time.Now().Add(-c.behind))})
+	c.mu.Unlock()
+	select {
+	case <-time.After(took):
+	case <-ctx.Done():
+	}
+	return states, err
+}
+
+func (c *checked) CheckAccess(context.Context, string, string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.accessErr
+}
+
+// indexAt is the log of a cluster that archives one entry a second.
+func indexAt(t time.Time) uint64 { return uint64(t.Unix()) }
+
 func startCheck(t *testing.T) *checked {
-	c, ready, own := &checked{}, make(chan struct{}), format.HistoryName(7, time.Now(), 0)
+	c, ready := &checked{timeline: format.HistoryName(7, time.Now(), 0)}, make(chan struct{})
 	close(ready)
 	check := &Check{
-		Env: worker.Env{Conditions: &c.conditions}, Ready: ready,
-		Places:  func() Places { return Places{Archive: store.Location{URL: "archive"}} },
-		Cluster: func(context.Context) (Cluster, error) { return Cluster{Revision: 9, Timeline: own}, nil },
-		list: func(_ Places, ctx context.Context) ([]saved.State, error) {
-			c.mu.Lock()
-			c.listings++
-			states, took, err := c.states, c.took, c.err
-			c.mu.Unlock()
-			select {
-			case <-time.After(took):
-			case <-ctx.Done():
-			}
-			return states, err
+		Env: worker.Env{Conditions: &c.conditions}, Ready: ready, Archive: c, Latest: true,
+		Founds: func() bool { return true },
+		Cluster: func(context.Context) (Cluster, error) {
+			return Cluster{Revision: 9, Timeline: c.timeline, Archived: indexAt(time.Now())}, nil
 		},
 	}
 	go func() { _ = check.Run(t.Context()) }() // it ends with the test
@@ -196,6 +214,41 @@ func TestOneOddListingIsNoFinding(t *testing.T) {
 		c.after(pauseMin/2, func() {})
 		if finding, listings := c.after(pauseMin, func() { c.states = []saved.State{file(0, 3e12)} }); finding != "" || listings != 1 {
 			t.Errorf("%d listings give %q", listings, finding)
+		}
+	})
+}
+
+func TestListingMayLackOnlyTheLastMinutesUploads(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startCheck(t)
+		for range 600 {
+			if finding, _ := c.after(time.Second, func() { c.behind = listingDelayMax }); finding != "" {
+				t.Fatalf("a store that lists late gives %q", finding)
+			}
+		}
+		finding, _ := c.after(pauseMax+listingDelayMax, func() { c.behind = time.Hour })
+		if !strings.Contains(finding, "does not see what the cluster archived") {
+			t.Errorf("an outdated store gives %q", finding)
+		}
+		if finding, _ := c.after(pauseMax, func() { c.behind = 0 }); finding != "" {
+			t.Errorf("%q outlasts its cause", finding)
+		}
+	})
+}
+
+func TestDeniedDownloadIsAFindingSoonerThanAFailedOne(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startCheck(t)
+		if finding, _ := c.after(outageMax, func() { c.accessErr = errors.New("timeout") }); finding != "" {
+			t.Errorf("a short outage gives %q", finding)
+		}
+		if finding, _ := c.after(3*pauseMax, func() {}); !strings.Contains(finding, "cannot read the archive: timeout") {
+			t.Errorf("a long outage gives %q", finding)
+		}
+		c.after(pauseMax, func() { c.accessErr = nil })
+		finding, _ := c.after(pauseMax+pauseMin, func() { c.accessErr = fs.ErrPermission })
+		if !strings.Contains(finding, GrantRead) {
+			t.Errorf("a denial gives %q", finding)
 		}
 	})
 }

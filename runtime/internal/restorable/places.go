@@ -33,13 +33,14 @@ func (p Places) Timelines(ctx context.Context) ([]saved.State, error) {
 	if p.Archive.URL == "" {
 		return nil, nil
 	}
-	return within(ctx, "the archive", func() ([]saved.State, error) { return replay.States(ctx, p.Archive) })
+	archive := replay.Monitor{Location: p.Archive}
+	return within(ctx, "the archive", func() ([]saved.State, error) { return archive.States(ctx) })
 }
 
 // Backups returns the backup with the highest revision, and the most recent one if that is another.
 func (p Places) Backups() ([]saved.State, error) {
 	var all []saved.State
-	err := backup.Each(p.BackupDir, func(name string, taken time.Time, revision int64) {
+	err := backup.Each(p.BackupDir, time.Now(), func(name string, taken time.Time, revision int64) {
 		all = append(all, saved.State{Path: filepath.Join(p.BackupDir, name), Revision: revision, Time: taken})
 	})
 	if err != nil || len(all) == 0 {
@@ -66,21 +67,21 @@ func (p Places) States(ctx context.Context) ([]saved.State, error) {
 	return append(timelines, backups...), err
 }
 
-// within gives up on list when ctx ends, because a directory on a share that hangs does not observe it.
-func within(ctx context.Context, place string, list func() ([]saved.State, error)) ([]saved.State, error) {
-	type listing struct {
-		states []saved.State
-		err    error
+// within gives up on read when ctx ends, because a directory on a share that hangs does not observe it.
+func within[T any](ctx context.Context, place string, read func() (T, error)) (none T, _ error) {
+	type result struct {
+		value T
+		err   error
 	}
-	listed := make(chan listing, 1)
+	done := make(chan result, 1)
 	go func() {
-		states, err := list()
-		listed <- listing{states, err}
+		value, err := read()
+		done <- result{value, err}
 	}()
 	select {
-	case l := <-listed:
-		return l.states, l.err
+	case r := <-done:
+		return r.value, r.err
 	case <-ctx.Done():
-		return nil, errors.New(place + " has not responded")
+		return none, errors.New(place + " has not responded")
 	}
 }

@@ -29,20 +29,28 @@ const plainMax = 1e14 - 1
 // because it was itself restored recently, moves a third of the way to a point that leads the clock by four months. The
 // revision then grows by 33,000 a second.
 func byClock(least int64, now time.Time) int64 {
-	if least > plainMax {
-		return byMicroseconds(least, now)
-	}
-	const lead, clockMax = 1e12, 98e12
-	epoch := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
-	clock := min(int64(now.Sub(epoch)/(10*time.Microsecond)), clockMax)
-	return max(least, clock, least+(clock+lead-least)/3)
+	c := clockFor(least, now)
+	return max(least, c.reading, least+(c.reading+c.lead-least)/c.divisor)
 }
 
-// byMicroseconds is byClock for a source that is already above plainMax, as after a restore by 0.8.0.
-func byMicroseconds(least int64, now time.Time) int64 {
-	const lead, clockMax = 100_000_000_000, 1 << 52 // JavaScript's numbers are exact below 1 << 53
-	clock := min(now.UnixMicro(), clockMax)
-	return max(least, clock, least+(clock+lead-least)/8)
+// estimateUsed stands in for the saved revisions when they cannot be listed. A restore above it exceeds seven earlier
+// ones in quick succession. It leaves a part of the lead, because later restores grow with the time only within that.
+func estimateUsed(known int64, now time.Time) int64 {
+	c := clockFor(known, now)
+	return max(known, c.reading+c.lead-c.lead/16)
+}
+
+// revisionClock is a time in revisions. A restore covers 1/divisor of the way to the point that leads it.
+type revisionClock struct{ reading, lead, divisor int64 }
+
+func clockFor(revision int64, now time.Time) revisionClock {
+	if revision > plainMax { // as after a restore by 0.8.0, which counted microseconds
+		const readingMax = 1 << 52 // JavaScript's numbers are exact below 1 << 53
+		return revisionClock{reading: min(now.UnixMicro(), readingMax), lead: 1e11, divisor: 8}
+	}
+	const readingMax = 98e12
+	epoch := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
+	return revisionClock{reading: min(int64(now.Sub(epoch)/(10*time.Microsecond)), readingMax), lead: 1e12, divisor: 3}
 }
 
 // checkNewIdentity refuses member IDs of the backup's cluster. They result from reusing its token, so an empty member

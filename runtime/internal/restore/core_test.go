@@ -62,3 +62,28 @@ func TestSourceWithMoreDigitsKeepsItsClock(t *testing.T) {
 		restoreInTurn(t, rng, now.UnixMicro()-rng.Int64N(1<<rng.IntN(48)), now, 100_000, 1<<53)
 	}
 }
+
+func TestRestoreWithoutAListingStartsAboveSevenEarlierOnes(t *testing.T) {
+	for _, year := range []int{2027, 2057, 2100} {
+		now, reached := newYear(year), int64(1)
+		for range 7 {
+			reached = byClock(reached+defaultBump, now)
+		}
+		got := byClock(estimateUsed(1, now)+defaultBump, now)
+		if got <= reached || got > plainMax {
+			t.Errorf("in %d, it starts at %d after %d", year, got, reached)
+		}
+	}
+}
+
+func TestRestoresAfterAnEstimateStillGrowWithTheTime(t *testing.T) {
+	now := newYear(2027)
+	source := estimateUsed(1, now)
+	for i := range 7 {
+		first, again := byClock(source+defaultBump, now), byClock(source+defaultBump, now.Add(time.Second))
+		if again-first < 33_000 {
+			t.Fatalf("restore %d gives %d, and a second later %d", i, first, again)
+		}
+		source = first
+	}
+}

@@ -45,11 +45,19 @@ func (d directory) list() ([]file, error) {
 	return slices.DeleteFunc(files, func(f file) bool { return f.member != d.member || !d.own.owns(f) }), err
 }
 
-// Each visits the backups of all members in dir, oldest first.
-func Each(dir string, visit func(name string, taken time.Time, revision int64)) error {
+// Each visits the backups of all members in dir, oldest first. It skips one that is dated after now if the same member
+// has a higher revision, because that member's clock was ahead. The date alone proves nothing, since the caller's clock
+// may be behind.
+func Each(dir string, now time.Time, visit func(name string, taken time.Time, revision int64)) error {
 	files, err := listAll(dir)
+	highest := map[uint64]int64{}
 	for _, f := range files {
-		visit(f.name(), f.taken, f.revision)
+		highest[f.member] = max(highest[f.member], f.revision)
+	}
+	for _, f := range files {
+		if !f.taken.After(now) || f.revision == highest[f.member] {
+			visit(f.name(), f.taken, f.revision)
+		}
 	}
 	return err
 }

@@ -34,6 +34,9 @@ func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
 	if c.Text(sourceSetting) != "" {
 		o.Restore = func() (runtime.RestoreConfig, error) { return source(c) }
 		o.Source, o.Latest = redact.Text(c.Text(sourceSetting)), restore.IsLatest(c.Text(sourceSetting))
+		if s, err := source(c); err == nil { // CheckLatest reports the error
+			o.IdentityFile = s.Archive.IdentityFile
+		}
 	}
 	if c.Text(passwordSetting) != "" {
 		o.RootPassword = func() (string, error) { return readPassword(c) }
