@@ -79,6 +79,7 @@ func helpPage(cmd *cobra.Command) help.Page {
 }
 
 func (c Command) start(std logging.Streams) (received os.Signal, err error) {
+	signal.Ignore(syscall.SIGPIPE) // a server must outlive the reader of its log
 	settings := config.Default()
 	if c.Debug != nil && c.Debug() {
 		settings.LogLevel = "debug"

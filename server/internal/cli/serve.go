@@ -46,6 +46,9 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 	if out.CheckOnly {
 		return checkConfig(out, std), nil
 	}
+	if out.Config != nil {
+		signal.Ignore(syscall.SIGPIPE) // a member must outlive the reader of its log
+	}
 	log, err := openLog(out, std)
 	if err != nil {
 		if !errors.Is(err, errReported) {
