@@ -96,7 +96,7 @@ func (l *Log) open(c *config.Config, name string, std Streams) (io.Writer, error
 		l.files = append(l.files, file)
 		return file, nil
 	}
-	file, err := os.OpenFile(FilePath(name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666) // the umask has the last word
+	file, err := logwriter.Following(FilePath(name))
 	if err != nil {
 		return nil, fmt.Errorf("open sink %q: %w", name, err)
 	}

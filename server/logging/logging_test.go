@@ -108,6 +108,30 @@ func TestRotation(t *testing.T) {
 	}
 }
 
+func TestLogContinuesAfterItsFileIsRenamed(t *testing.T) {
+	for name, c := range map[string]struct {
+		replace func(path string) error
+		suffix  string // of the file that gets the next line
+	}{
+		"new file":      {func(path string) error { return os.WriteFile(path, nil, 0o600) }, ""},
+		"no new file":   {func(string) error { return nil }, ""},
+		"unusable path": {func(path string) error { return os.Mkdir(path, 0o700) }, ".1"},
+	} {
+		path := filepath.Join(t.TempDir(), "log")
+		l := open(t, Streams{}, func(c *config.Config) { c.LogOutputs = []string{path} })
+		if err := errors.Join(os.Rename(path, path+".1"), c.replace(path)); err != nil {
+			t.Fatal(err)
+		}
+		l.Info("next line")
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if text, err := os.ReadFile(path + c.suffix); err != nil || bytes.Count(text, []byte("next line")) != 1 {
+			t.Errorf("%s: log%s has %q, error %v", name, c.suffix, text, err)
+		}
+	}
+}
+
 func TestSettingsThatFail(t *testing.T) {
 	for _, c := range []struct {
 		output, want string

@@ -19,8 +19,6 @@ import (
 )
 
 const (
-	// reopenPause lets logrotate create the new file and set its owner. It fails if the file already exists.
-	reopenPause = 100 * time.Millisecond
 	// truncationPoll is how often a recently written file is checked for truncation.
 	truncationPoll   = time.Second
 	megabytesDefault = 100 // lumberjack's
@@ -81,18 +79,14 @@ func (f *file) report(err error) {
 
 // moved reports whether the path no longer names the open file.
 func (f *file) moved() bool {
-	if f.opened == nil {
-		return false
-	}
-	info, err := os.Stat(f.path)
-	return err != nil || !os.SameFile(info, f.opened)
+	return f.opened != nil && logwriter.Moved(f.path, f.opened)
 }
 
 // follow opens the file that the path names, unless it is open.
 func (f *file) follow() (err error) {
 	if f.moved() {
 		_ = f.closeFile() // its writes have reported their errors
-		time.Sleep(reopenPause)
+		time.Sleep(logwriter.ReopenPause)
 	}
 	if f.out != nil {
 		return nil
