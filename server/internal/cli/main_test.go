@@ -458,6 +458,23 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
+func TestMemberListensOnTheWildcardsOfBothIPFamilies(t *testing.T) {
+	var args []string
+	addresses := map[string]string{}
+	for _, kind := range []string{"client", "client-http", "peer", "metrics"} {
+		addresses[kind] = reference.NeedAddress(t)
+		_, port, _ := net.SplitHostPort(addresses[kind])
+		args = append(args, fmt.Sprintf("--listen-%s-urls=http://0.0.0.0:%s,http://[::]:%[2]s", kind, port))
+	}
+	p := launch(t, t.TempDir(), nil, "http", args...)
+	p.await("successfully notified init daemon")
+	for kind, path := range map[string]string{"client-http": "/health", "peer": "/version", "metrics": "/metrics"} {
+		if code, body := fetch(t, http.DefaultClient, "GET", "http://"+addresses[kind]+path, ""); code != 200 {
+			t.Errorf("%s: %d %s", kind, code, body)
+		}
+	}
+}
+
 // With URLs for HTTP the client URLs are for gRPC alone; the gateway can be off; pprof can be on.
 func TestSeparateHTTP(t *testing.T) {
 	web := "http://" + reference.NeedAddress(t)

@@ -49,7 +49,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 	d.metrics.Registry().MustRegister(limits)
 	d.conditions.Probe("connections", limits.Conditions)
 	sockets := rpc.ListenConfig{
-		Client: c.ListenClientURLs, HTTP: c.ListenClientHTTPURLs, TLS: clientTLS,
+		Client: withoutCovered(c.ListenClientURLs), HTTP: withoutCovered(c.ListenClientHTTPURLs), TLS: clientTLS,
 		Rejected:  rpc.LogRejected(d.log, "client"),
 		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress, Wrap: limits.Client.Wrap,
 	}
@@ -107,7 +107,7 @@ func (d *Daemon) warnPlaintext() {
 
 func bindHTTP(ctx context.Context, sockets rpc.ListenConfig, urls config.URLs) ([]*httpServer, error) {
 	var servers []*httpServer
-	for _, u := range urls {
+	for _, u := range withoutCovered(urls) {
 		l, err := sockets.Bind(ctx, u)
 		if err != nil {
 			if config.Secure(u) && sockets.TLS == nil {
@@ -124,6 +124,10 @@ func bindHTTP(ctx context.Context, sockets rpc.ListenConfig, urls config.URLs) (
 func (d *Daemon) BoundURLs() (clients, peers config.URLs) {
 	var addresses []string // URLs that differ only in TLS share an endpoint
 	for _, u := range d.cfg.ListenClientURLs {
+		if covered(u, d.cfg.ListenClientURLs) {
+			clients = append(clients, u)
+			continue
+		}
 		address := u.Host
 		if path, ok := config.Unix(u); ok {
 			address = "unix://" + path
@@ -133,8 +137,13 @@ func (d *Daemon) BoundURLs() (clients, peers config.URLs) {
 		}
 		clients = append(clients, withBoundPort(u, d.endpoints[slices.Index(addresses, address)].Addr()))
 	}
-	for _, s := range d.peers {
-		peers = append(peers, withBoundPort(s.url, s.listener.Addr()))
+	servers := d.peers
+	for _, u := range d.cfg.ListenPeerURLs {
+		if !covered(u, d.cfg.ListenPeerURLs) {
+			u = withBoundPort(u, servers[0].listener.Addr())
+			servers = servers[1:]
+		}
+		peers = append(peers, u)
 	}
 	return clients, peers
 }
