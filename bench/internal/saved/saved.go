@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"sluice/internal/keyfile"
 )
 
 // Format is the version of the files. Adding a key does not change it.
@@ -19,10 +21,11 @@ func Read[T any](path string) (*T, error) {
 	if path == "" {
 		return nil, nil
 	}
-	data, err := os.ReadFile(path)
+	text, err := keyfile.ReadText(path)
 	if err != nil {
 		return nil, fmt.Errorf("read earlier results: %w", err)
 	}
+	data := []byte(text)
 	var head struct{ Format int }
 	results := new(T)
 	if err = json.Unmarshal(data, &head); err == nil && head.Format != Format {
