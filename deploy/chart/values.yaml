@@ -17,7 +17,8 @@ updateStrategy: {type: OnDelete} # Or RollingUpdate: README.md says when that is
 # pods cannot run, for example because an injected sidecar never exits. The check skips settings that name files on the
 # members' volumes.
 hooks: true
-# The resources of the hooks and the other helper pods. Empty means requests of 100m and 128Mi, and limits of twice that.
+# The resources of each container of the hooks and the other helper pods. Empty means requests of 100m and 128Mi, and
+# limits of twice that. The waiting hook has two containers, so a ResourceQuota needs room for requests of 200m and 256Mi.
 toolResources: {}
 
 # With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
