@@ -27,6 +27,7 @@ type Config struct {
 	InitialClusterToken string
 	NewCluster          bool
 	Forced              bool // by --force-new-cluster
+	LearnersMax         int  // --max-learners
 	Version             members.Version
 	Logger              *zap.Logger
 

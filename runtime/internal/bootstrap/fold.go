@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"encoding/json"
 	"fmt"
-	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -13,9 +12,9 @@ import (
 )
 
 // foldMembers returns the members of t after the conf changes that follow the index from, sorted by ID. Like apply, it
-// skips the changes that are invalid.
-func foldMembers(t *members.Table, entries []*raftpb.Entry, from uint64) ([]members.Member, error) {
-	set, err := members.Load(tableRecords{t}, tableRecords{t}, 0, math.MaxInt)
+// skips the changes that are invalid or exceed learnersMax.
+func foldMembers(t *members.Table, entries []*raftpb.Entry, from uint64, learnersMax int) ([]members.Member, error) {
+	set, err := members.Load(tableRecords{t}, tableRecords{t}, 0, learnersMax)
 	if err != nil {
 		return nil, err
 	}

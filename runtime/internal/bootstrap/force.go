@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -31,7 +32,7 @@ import (
 func (s *Storage) ForceNewCluster(t *members.Table) error {
 	last := s.LastIndex()
 	applied, _ := s.Backend.ConsistentIndex()
-	kept, err := s.survivor(t, applied)
+	kept, err := s.survivor(t, applied, s.cfg.LearnersMax)
 	if err != nil {
 		return err
 	}
@@ -116,15 +117,33 @@ type survivor struct {
 }
 
 // survivor decides what ForceNewCluster keeps, given a database with the membership t that ends at the entry applied.
-func (s *Storage) survivor(t *members.Table, applied uint64) (survivor, error) {
+func (s *Storage) survivor(t *members.Table, applied uint64, learnersMax int) (survivor, error) {
 	committed := max(s.HardState.Commit, impliedCommit(s.Entries).GetIndex(), applied, s.Index)
 	n := min(committed-s.Index, uint64(len(s.Entries)))
-	list, err := foldMembers(t, s.Entries[:n], applied)
+	list, err := possibleMembers(t, s.Entries[:n], applied, learnersMax)
 	if err == nil && s.soleVoter(list) {
 		n = uint64(len(s.Entries))
-		list, err = foldMembers(t, s.Entries, applied)
+		list, err = possibleMembers(t, s.Entries, applied, learnersMax)
 	}
 	return survivor{index: max(s.Index+n, applied), members: list, lossy: !s.soleVoter(list)}, err
+}
+
+// possibleMembers returns the members that apply will have after entries. It adds the voters that a higher learnersMax
+// would admit, because the cluster may have run with one, and they may then have committed later entries.
+func possibleMembers(
+	t *members.Table, entries []*raftpb.Entry, applied uint64, learnersMax int,
+) ([]members.Member, error) {
+	list, err := foldMembers(t, entries, applied, learnersMax)
+	if err != nil {
+		return nil, err
+	}
+	unlimited, err := foldMembers(t, entries, applied, math.MaxInt)
+	for _, voter := range voters(unlimited) {
+		if !slices.ContainsFunc(list, func(m members.Member) bool { return m.ID == voter.ID }) {
+			list = append(list, voter)
+		}
+	}
+	return list, err
 }
 
 func (s *Storage) soleVoter(list []members.Member) bool {
@@ -139,10 +158,11 @@ func voters(list []members.Member) []members.Member {
 // ForcedIndex returns the last entry that ForceNewCluster would keep of a log and the database that it continues.
 // Survivors keep prefixes of one history, so the one with the highest index has everything that the others would keep.
 func ForcedIndex(log *wal.Recovery, db dbcheck.Facts) (uint64, error) {
+	const learnersMax = 1 // the default; a data directory does not record the setting
 	s := Storage{
 		MemberID: log.Contents.Metadata.NodeID, Index: log.Snapshot.Index,
 		HardState: log.Contents.HardState, Entries: log.Contents.Entries,
 	}
-	kept, err := s.survivor(cmp.Or(db.Members, &members.Table{}), db.Index)
+	kept, err := s.survivor(cmp.Or(db.Members, &members.Table{}), db.Index, learnersMax)
 	return kept.index, err
 }

@@ -36,7 +36,7 @@ func joinAsLearner(t *testing.T) (*Storage, *members.Table) {
 	dir := t.TempDir()
 	s, err := Open(t.Context(), Config{
 		Name: "m1", InitialCluster: "m1=unix://a,m2=unix://b,m3=unix://c", Logger: zap.NewNop(),
-		Version: members.Version{Major: 3, Minor: 7}, RequestTimeout: time.Minute,
+		Version: members.Version{Major: 3, Minor: 7}, RequestTimeout: time.Minute, LearnersMax: 1,
 		DataDir: dir, MemberDir: dir, SnapDir: dir, Backend: backend.Config{Path: filepath.Join(dir, "db")},
 		WAL: wal.Config{Dir: filepath.Join(dir, "wal"), SegmentBytes: 1 << 16},
 		Peers: runningCluster{
@@ -64,7 +64,7 @@ func TestForceLearner(t *testing.T) {
 	if err := s.ForceNewCluster(table); err != nil {
 		t.Fatal(err)
 	}
-	list, err := foldMembers(table, s.Entries, 0)
+	list, err := foldMembers(table, s.Entries, 0, 1)
 	if err != nil || len(list) != 1 || list[0].ID != 10 || list[0].IsLearner {
 		t.Errorf("members %+v, %v", list, err)
 	}
@@ -87,6 +87,33 @@ func TestRefusedMembershipChangeCostsASoleVoterNoEntry(t *testing.T) {
 		}
 		if s.LastIndex() != 3 || s.Entries[2].GetType() != raftpb.EntryNormal {
 			t.Errorf("%s: the log has become %v", name, s.Entries)
+		}
+	}
+}
+
+func TestForcedStartAccountsForTheLearnerLimit(t *testing.T) {
+	learner := func(id uint64, url string) *raftpb.ConfChange {
+		return members.Add(members.Member{ID: id, PeerURLs: []string{url}, IsLearner: true})
+	}
+	for name, changes := range map[string][]*raftpb.ConfChange{
+		"voter at the URL of a refused learner": {
+			learner(20, "unix://b"), learner(30, "unix://c"), members.Remove(20),
+			learner(40, "unix://c"), members.Promote(40),
+		},
+		"voter that joined under a higher limit": {learner(20, "unix://b"), learner(30, "unix://c"), members.Promote(30)},
+	} {
+		s, table := joinAsLearner(t)
+		s.Entries = identity{members: []members.Member{{ID: s.MemberID, PeerURLs: []string{"unix://a"}}}}.entries()
+		for _, cc := range changes {
+			s.Entries = append(s.Entries, wire.NewEntry(raftpb.EntryConfChange, 2, s.LastIndex()+1, encodeConfChange(cc)))
+		}
+		s.HardState = wal.HardState{Term: 2, Commit: s.LastIndex()}
+		if err := s.ForceNewCluster(table); err != nil {
+			t.Fatal(err)
+		}
+		list, err := foldMembers(table, s.Entries, 0, 1)
+		if err != nil || len(list) != 1 || !s.BumpPending() {
+			t.Errorf("%s: members %+v, revision bump %t, error %v", name, list, s.BumpPending(), err)
 		}
 	}
 }

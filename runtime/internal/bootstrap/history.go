@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,7 +74,7 @@ func (c *Config) checkContinues(log *wal.Recovery, db databaseSummary, snaps *sn
 		err = fmt.Errorf("database %s and the log in %s have different histories: %w", c.Backend.Path, c.WAL.Dir, err)
 		return &stateError{cause: err, remedy: "check --data-dir and --wal-dir"}
 	}
-	list, err := foldMembers(db.members, log.Contents.Entries, db.index)
+	list, err := foldMembers(db.members, log.Contents.Entries, db.index, math.MaxInt) // a refused learner counts too
 	if err != nil {
 		return err
 	}
