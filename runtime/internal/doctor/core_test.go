@@ -8,6 +8,7 @@ import (
 	"sluice/internal/changed"
 	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/fence"
+	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 )
@@ -35,6 +36,7 @@ var errBroken = errors.New("broken")
 
 func loseLog(e *evidence)      { e.log = dbcheck.Log{State: dbcheck.LogDamaged, Cause: errBroken} }
 func loseDatabase(e *evidence) { e.db = database{path: e.db.path, damage: errBroken} }
+func loseFreelist(e *evidence) { e.db = database{path: e.db.path, damage: backend.ErrFreelist} }
 func tearLog(e *evidence)      { e.log.State, e.log.Cause = dbcheck.LogTorn, errBroken }
 func isolate(e *evidence)      { e.members = e.members[:1] }
 func keepOld(e *evidence)      { e.setAside = "/d/old" }
@@ -73,6 +75,10 @@ var diagnoses = map[string]struct {
 	"only member, lost log": {changes{loseLog, isolate}, refused,
 		"sluice restore /d/member.damaged/snap/db --skip-hash-check", "member remove"},
 	"only member, lost database": {changes{loseDatabase, isolate}, refused, "restore BACKUP_FILE", "own database"},
+	"only member, invalid freelist": {changes{loseFreelist, isolate}, refused,
+		"db.damaged\n    etcdutl defrag --data-dir /d\n", "member remove"},
+	"outvoted, invalid freelist": {changes{loseFreelist, fenceFor(fence.DataDiffers)}, refused,
+		"--auto-repair", "etcdutl"},
 	"only voter": {changes{loseLog, func(e *evidence) { e.members[1].IsLearner, e.members[2].IsLearner = true, true }},
 		refused, "Restart b once with --force-new-cluster", "member remove"},
 	"learner": {changes{loseLog, func(e *evidence) { e.members[0].IsLearner = true }}, refused,

@@ -11,6 +11,7 @@ import (
 	"sluice/internal/dbcheck"
 	"sluice/internal/text"
 	"sluice/runtime/internal/retired"
+	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 )
 
@@ -71,6 +72,9 @@ func (c *core) adviseStart() {
 }
 
 func (c *core) adviseLostDatabase() {
+	if errors.Is(c.db.damage, backend.ErrFreelist) && !c.outvoted() {
+		c.adviseNewFreelist()
+	}
 	// With a torn log, only the database could have shown that the missing write had been acknowledged.
 	if c.rebuildable && !c.outvoted() && (c.log.State == dbcheck.LogSound || c.alone()) {
 		c.advise("Move the database aside. The member rebuilds it at its next start:",
@@ -78,6 +82,17 @@ func (c *core) adviseLostDatabase() {
 	}
 	c.adviseAutoRepair()
 	c.adviseReplacement()
+}
+
+// adviseNewFreelist names two tools. etcdutl is usually at hand, but it loads the list and can crash on it.
+func (c *core) adviseNewFreelist() {
+	db, kept := text.Quote(c.db.path), text.Quote(c.db.path+c.asideSuffix)
+	check := "sluice doctor " + c.directoryFlags()
+	c.advise("Keep a copy of the database, rebuild its list of free pages, and check again. This loses no data. "+
+		"Run the commands as the file's owner:",
+		"cp -p "+db+" "+kept, "etcdutl defrag --data-dir "+text.Quote(c.dataDir), check)
+	c.advise("If etcdutl fails, drop the list from that copy with go.etcd.io/bbolt/cmd/bbolt. This loses no data either:",
+		fmt.Sprintf("bbolt surgery freelist abandon %s --output %s.new && mv %[2]s.new %[2]s", kept, db), check)
 }
 
 func (c *core) adviseAutoRepair() {

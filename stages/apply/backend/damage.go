@@ -8,10 +8,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"unsafe"
+
+	"sluice/stages/apply/backend/internal/boltfile"
 )
 
 // ErrDamaged matches every *DamageError in errors.Is.
 var ErrDamaged = errors.New("database is damaged")
+
+// ErrFreelist matches a *DamageError if damage was found only in the stored list of free pages, which can be rebuilt.
+var ErrFreelist = boltfile.ErrFreelist
 
 // DamageError reports that a database file holds bytes that no member wrote, or can no longer be read.
 type DamageError struct {
@@ -21,6 +26,10 @@ type DamageError struct {
 
 // Error is one line that names the file, the damage and the operator's next step.
 func (e *DamageError) Error() string {
+	if errors.Is(e.Err, ErrFreelist) {
+		return fmt.Sprintf("%v; rebuild that list, which loses no data (sluice doctor prints the commands)",
+			e.WithoutRemedy())
+	}
 	return fmt.Sprintf("%v; remove this member from the cluster and add it again with an empty data directory, "+
 		"or restore a backup (sluice doctor prints the commands)", e.WithoutRemedy())
 }

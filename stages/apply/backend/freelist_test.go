@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math"
 	"os"
+	"strings"
 	"testing"
 
 	"sluice/stages/apply/backend/internal/boltfile"
@@ -154,6 +155,35 @@ func TestStartChecksWhatTheFreelistCommitWrote(t *testing.T) {
 	patchFile(t, path, int(page)*newPageBytes+firstIDAt, binary.NativeEndian.AppendUint64(nil, page))
 	_, err = Open(r.cfg)
 	wantDamage(t, err, path, "referenced twice")
+}
+
+func TestDamageToOnlyTheFreelistIsToldApart(t *testing.T) {
+	r := startLarge(t, Config{})
+	noError(t, r.PrepareRestart(t.Context()))
+	r.shutInOrder()
+	path := r.cfg.Path
+	database, err := os.ReadFile(path)
+	noError(t, err)
+	page, _ := newestMeta(t, path)
+	start := int(page) * newPageBytes
+	for name, c := range map[string]struct {
+		offset      int
+		patch       []byte
+		rebuildable bool
+	}{
+		"zeroed header":                  {0, make([]byte, 512), true},
+		"wrong page type":                {8, make([]byte, 2), true},
+		"zeroed entries":                 {512, make([]byte, 512), true},
+		"zeroed entry, then a used page": {16, binary.NativeEndian.AppendUint64(make([]byte, 8), page), false},
+	} {
+		patchFile(t, path, start+c.offset, c.patch)
+		_, err := Open(r.cfg)
+		if !errors.Is(err, ErrDamaged) || errors.Is(err, ErrFreelist) != c.rebuildable ||
+			strings.Contains(err.Error(), "restore a backup") == c.rebuildable {
+			t.Errorf("%s: %v", name, err)
+		}
+		patchFile(t, path, start, database[start:start+newPageBytes])
+	}
 }
 
 // stalledVolume blocks until resume is closed.

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -49,10 +50,11 @@ func inspect(h *os.File, fn func(*boltfile.File) error) (err error) {
 
 // verify checks all pages, the set of buckets and the checksum.
 func verify(tree *boltfile.File) error {
-	if err := tree.Verify(); err != nil {
+	err := tree.Verify()
+	if err != nil && !errors.Is(err, ErrFreelist) {
 		return err
 	}
-	return verifyContent(tree)
+	return cmp.Or(verifyContent(tree), err)
 }
 
 func verifyContent(tree *boltfile.File) error {

@@ -2,9 +2,14 @@ package boltfile
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 )
+
+// ErrFreelist matches an error of Verify if the tree is sound and the stored freelist is malformed. A list that names a
+// page in use does not match, because the tree may be what is wrong.
+var ErrFreelist = errors.New("the list of free pages is invalid")
 
 // Verify checks every reachable page and the stored freelist, if there is one. bbolt can safely open a file that
 // passes. Verify reads each page at most once and needs one bit of memory per page.
@@ -112,6 +117,9 @@ func (v *verifier) freelist() error {
 	}
 	data, err := f.extent(f.freelist)
 	if err != nil {
+		return fmt.Errorf("%w: %w", ErrFreelist, err)
+	}
+	if err := v.claim(f.freelist, len(data)); err != nil {
 		return err
 	}
 	count, ids := u16(data[10:]), data[headerBytes:]
@@ -119,17 +127,21 @@ func (v *verifier) freelist() error {
 		count, ids = u64(ids), ids[8:]
 	}
 	if u16(data[8:]) != freelistPage || count > uint64(len(ids))/8 {
-		return pageError(f.freelist, "is not a valid freelist")
+		return fmt.Errorf("%w: %w", ErrFreelist, pageError(f.freelist, "is not a valid freelist"))
 	}
-	err = v.claim(f.freelist, len(data))
-	for i := uint64(0); err == nil && i < count; i++ {
+	var invalid error
+	for i := range count {
 		id := u64(ids[8*i:])
 		if id < metaPages || id >= f.pages {
-			return pageError(f.freelist, fmt.Sprintf("lists the invalid page %d as free", id))
+			invalid = pageError(f.freelist, fmt.Sprintf("lists the invalid page %d as free", id))
+		} else if err := v.claim(id, int(f.pageBytes)); err != nil {
+			return err
 		}
-		err = v.claim(id, int(f.pageBytes))
 	}
-	return err
+	if invalid != nil {
+		return fmt.Errorf("%w: %w", ErrFreelist, invalid)
+	}
+	return nil
 }
 
 func (b Bucket) isRoot() bool { return b.Exists() && b.root == b.file.root }
