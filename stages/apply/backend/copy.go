@@ -20,8 +20,8 @@ import (
 // copies the next part from S.
 //
 // What must hold after each round: up to and including the position (bucket, key), the new file equals the
-// round's state; behind it, the new file is empty. So when the position has reached the end, repeating what
-// was committed since the last round, every change of it, makes the new file equal to the old one.
+// round's state; behind it, the new file has only placeholders. So when the position has reached the end, repeating
+// what was committed since the last round, every change of it, makes the new file equal to the old one.
 //
 // It ends, because the writer holds apply back while the journal is full, and a round copies twice as much
 // as the journal before it held.
@@ -33,6 +33,8 @@ type copier struct {
 	bucket []byte          // being copied; nil before the first
 	key    []byte          // the last one copied in bucket; nil before the first
 	done   bool            // everything is copied
+
+	placeholders placeholders // after key, until the next portion
 }
 
 const (
@@ -92,7 +94,7 @@ func (c *copier) copy(src *txn, keys int, size int64) error {
 	return nil
 }
 
-// portion is how much one transaction may copy, the last key in full, and how much it has copied.
+// portion is how much one transaction may copy, and how much it has copied. It may exceed that to complete a leaf.
 type portion struct {
 	keys        int
 	bytes       int64
@@ -131,13 +133,28 @@ func (c *copier) step(src *boltfile.File, dst *bolt.Tx, p *portion) error {
 }
 
 func (c *copier) stepBucket(from boltfile.Bucket, to *bolt.Bucket, p *portion) error {
+	if err := c.placeholders.delete(to); err != nil {
+		return err
+	}
+	c.placeholders = nil
 	cursor := from.Seek(c.key)
 	if c.key != nil && bytes.Equal(cursor.Key, c.key) {
 		cursor.Next()
 	}
 	var last []byte
-	for ; cursor.Key != nil && !p.full(); cursor.Next() {
+	var leaf leafFill
+	for ; cursor.Key != nil; cursor.Next() {
 		k, v := cursor.Key, cursor.Value
+		startsLeaf := leaf.add(k, v)
+		if p.full() && string(c.bucket) != Key.String() { // other buckets have small values
+			break
+		}
+		if p.full() && startsLeaf {
+			c.placeholders = placeholdersAt(from, k)
+			if c.placeholders != nil {
+				break
+			}
+		}
 		if err := to.Put(k, v); err != nil {
 			return err
 		}
@@ -152,7 +169,7 @@ func (c *copier) stepBucket(from boltfile.Bucket, to *bolt.Bucket, p *portion) e
 	if last != nil {
 		c.key = bytes.Clone(last) // src's memory ends with its transaction
 	}
-	return cursor.Err()
+	return cmp.Or(cursor.Err(), c.placeholders.put(to))
 }
 
 // journal is what the writer has committed since the last round.
