@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -48,7 +49,9 @@ func TestFounderThatSeesAnOutdatedArchiveIsReported(t *testing.T) {
 		outdated = t.TempDir()
 		return os.CopyFS(outdated, os.DirFS(archive))
 	})
-	restartAdding(t, all[0], s3dir.Start(t, outdated).Flags()...)
+	mirror := s3dir.Start(t, outdated)
+	mirror.Set(s3dir.Faults{Deny: http.MethodPut}) // or the founder would update it after winning an election
+	restartAdding(t, all[0], mirror.Flags()...)
 	putArchived(t, all[1], archive, "k1")
 	awaitFinding(t, unrestorable+": m1 would restore it, but does not see", "--data-dir", all[2].Dir)
 
@@ -61,7 +64,7 @@ func TestFounderThatSeesAnOutdatedArchiveIsReported(t *testing.T) {
 func TestFounderThatMayNotDownloadIsReported(t *testing.T) {
 	t.Parallel()
 	all, s3, _ := startOnS3(t, 1)
-	s3.Set(s3dir.Faults{DenyDownloads: true})
+	s3.Set(s3dir.Faults{Deny: http.MethodGet})
 	awaitFinding(t, unrestorable+": m1 cannot read the archive", "--data-dir", all[0].Dir)
 	loseDisks(t, all...)
 	spawnAll(t, all...)
@@ -176,4 +179,18 @@ func TestBackupFromAClockThatWasAheadStopsNoRestore(t *testing.T) {
 	}
 	wantKeyNames(t, "k0 k1 k2", d)
 	awaitNotice(t, d, "restored the cluster")
+}
+
+func TestPrintedTimelineIsAddedToTheFlagsThatNameTheKey(t *testing.T) {
+	t.Parallel()
+	recipient, identity := archiveKey(t)
+	all, archive := startLatest(t, 1, recipient, identity)
+	snapshot, timeline := saveSnapshot(t, connect(t, "", all[0])), "--timeline="+filepath.Base(timelinesIn(t, archive)[0])
+	putArchived(t, all[0], archive, "k1")
+	giveFlags(all, "--initial-restore="+snapshot)
+	loseAndReturn(t, all)
+	testkit.AwaitLog(t, all[0], timeline+" added to --initial-restore-flags")
+	giveFlags(all, "--initial-restore="+archive, identity+" "+timeline)
+	loseAndReturn(t, all)
+	wantKeyNames(t, "k0 k1", all...)
 }

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,7 +24,7 @@ func advise(pattern string, follow func(*operator, *machine, []string) bool) adv
 func waitingAdvice() []advice {
 	const allRespond = `Not responding: none\..*`
 	return []advice{
-		advise(`a directory is missing.*Mount its volume.*`, (*operator).mountAsAdvised),
+		advise(`(a directory is missing.*Mount its volume|list s3://).*`, (*operator).mountAsAdvised),
 		advise(allRespond+`To restore anyway, stop its members and move it aside`, (*operator).emptySurvivors),
 		advise(allRespond+`stop the members with data, move their data aside.*`, (*operator).emptySurvivors),
 		advise(allRespond+`use --force-new-cluster.*`, (*operator).forceAsAdvised),
@@ -33,6 +34,7 @@ func waitingAdvice() []advice {
 		}),
 		advise(`Restart this member with the private key in a file, and with (\S+)=FILE`, (*operator).giveKey),
 		advise(`the backup (\S+) on \S+ Copy it under that name`, (*operator).copyBackup),
+		advise(`either of two states .*A date is in the future`, (*operator).dismissMisdated),
 		advise(`either of two states may be the right one.*`, (*operator).chooseOwnState),
 		advise(`If that cluster is a copy, stop it and move that state away`, (*operator).dismissCopy),
 		advise(`[Gg]ive this cluster an --archive-url and a --backup-dir of its own`, (*operator).giveOwnPlaces),
@@ -49,7 +51,7 @@ func (o *operator) followAdvice() {
 	defer func() { o.recovering = recovering }()
 	for _, m := range o.running() {
 		for _, text := range m.status(o.ctx).messages() {
-			if recovering && o.followWaiting(m, text) || o.followUnpin(text) {
+			if recovering && o.followWaiting(m, text) || o.followUnpin(text) || o.followMisdated(m, text) {
 				return
 			}
 		}
@@ -78,6 +80,17 @@ func (o *operator) followUnpin(text string) bool {
 	}
 	o.say("reads: %s", text)
 	o.returnToLatest()
+	return true
+}
+
+func (o *operator) followMisdated(m *machine, text string) bool {
+	return strings.Contains(text, "is dated in the future") && o.dismissMisdated(m, []string{text})
+}
+
+// dismissMisdated moves the lowest state in a message away, because the operator knows that a clock was ahead.
+func (o *operator) dismissMisdated(_ *machine, match []string) bool {
+	lowest := slices.MinFunc(statesIn(match[0]), func(a, b state) int { return cmp.Compare(a.revision, b.revision) })
+	o.moveAway(cmp.Or(lowest.backup, o.path("archive/"+lowest.timeline)))
 	return true
 }
 
@@ -205,5 +218,5 @@ func (o *operator) settingsFor(s state) []string {
 	if o.key != nil {
 		options += " " + o.identityOption()
 	}
-	return []string{"--initial-restore=" + o.path("archive"), "--initial-restore-flags=" + options}
+	return []string{"--initial-restore=" + o.archiveURL(), "--initial-restore-flags=" + options}
 }

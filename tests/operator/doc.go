@@ -12,14 +12,15 @@
 //  5. The commands that Sluice prints never destroy the only copy of an acknowledged write.
 //  6. After a loss, no acknowledged write that a disk, a backup or the archive still held is missing, unless a message
 //     said so first.
+//  7. If a setting of the founder alone would keep the cluster from coming back, a finding names it beforehand.
 //
 // Up to two slips come before a procedure. Each stays in place until a signal holds the operator up. It is corrected
 // before a procedure that stops the whole cluster, and before the next slip. Those procedures have slips of their own,
-// such as a missing key, an outdated survivor, a start without the volumes, or a second writer to the archive.
+// such as a missing key, an outdated survivor, a start without the volumes, a second writer or a wrong clock.
 //
-// A sole voter's disk is never rolled back, because nobody could notice that. The archive is a directory, which is
-// unreachable while it is renamed. The second writer has other peer URLs than the cluster that it copies. A full volume
-// needs the right to mount.
+// A sole voter's disk is never rolled back, because nobody could notice that. The archive is a directory, which some
+// seeds serve over S3. It is unreachable while it is renamed. The second writer has other peer URLs than the cluster
+// that it copies. A clock changes only at a restart. A full volume needs the right to mount.
 //
 //	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 1000 -seeds 100 -parallel 6 -timeout 1h
 //	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 17 -seeds 1 -v -logs /tmp/members

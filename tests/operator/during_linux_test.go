@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -35,6 +34,23 @@ var (
 			o.identity = false
 			p.follow(o)
 		}},
+		{
+			name: "an outdated store on the founder", procedures: losses, needs: aBucket, needsPeers: true,
+			make: onFounder("--archive-endpoint", (*operator).outdatedStore),
+		},
+		{
+			name: "no read permission on the founder", procedures: losses, needs: aBucket,
+			make: onFounder("s3:GetObject", (*operator).writeOnlyStore),
+		},
+		{
+			name: "a wrong key on the founder", procedures: losses, needs: aKey,
+			make: onFounder("--identity", (*operator).wrongKey),
+		},
+		{
+			name: "no source on the founder", procedures: losses, needsPeers: true,
+			make: onFounder("--initial-restore", (*operator).noSource),
+		},
+		{name: "a clock that was ahead", procedures: losses, needs: someBackups, make: (*operator).runClockAhead},
 		{name: "the forcing flag still set", procedures: losses, make: (*operator).keepForcingFlag},
 		{
 			name: "an unreachable store", procedures: []string{restoring, forcing, totalLoss, twoLosses, quorumLoss},
@@ -168,7 +184,7 @@ func (o *operator) startSecondWriter() (revision int64) {
 // noticeSecondWriter expects a report before the loss. The member that lists the archive does so often after a start.
 func (o *operator) noticeSecondWriter(p procedure) {
 	revision := o.startSecondWriter()
-	first := slices.MinFunc(o.withRole("voter"), func(a, b *machine) int { return cmp.Compare(a.Name, b.Name) })
+	first := o.founder()
 	o.restart(first)
 	o.awaitService(first)
 	o.awaitReportOf(revision)

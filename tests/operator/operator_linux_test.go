@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/s3dir"
 	"sluice/internal/testkit/wait"
 )
 
@@ -182,7 +183,7 @@ func (o *operator) start(list ...*machine) {
 		m.notify, err = net.ListenPacket("unixgram", o.path(m.Name))
 		o.check(err)
 		m.Extra = slices.Concat(o.flags, o.savingFlags(m), []string{"--learner-role=" + m.role}, m.flags)
-		m.Env = append([]string{"NOTIFY_SOCKET=" + o.path(m.Name)}, m.env...)
+		m.Env = slices.Concat([]string{"NOTIFY_SOCKET=" + o.path(m.Name)}, s3dir.Env(), m.env)
 		m.started, m.notified = true, false
 		o.say("starts %s (%s) %v", m.Name, m.role, m.flags)
 		o.check(m.Spawn())

@@ -10,11 +10,14 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"sluice/internal/testkit/s3dir"
 )
 
 // places is the state of the archive and the backups, and of the usual settings for them. Advice can change these.
 type places struct {
 	key       *age.X25519Identity // nil unless the archive is encrypted
+	s3        *s3dir.Server       // nil unless the archive is a bucket
 	latest    bool                // --initial-restore=latest is set
 	identity  bool                // --identity is set along with it
 	unmounted bool                // the archive is out of the members' reach
@@ -25,12 +28,22 @@ func (o *operator) preparePlaces() {
 	if o.plan.archive {
 		o.check(os.Mkdir(o.path("archive"), 0o700))
 	}
+	if o.plan.s3 {
+		o.s3 = s3dir.Start(o.t, o.path("archive"))
+	}
 	if o.plan.encrypted {
 		var err error
 		o.key, err = age.GenerateX25519Identity()
 		o.check(err)
 		o.putKey(o.path("key"))
 	}
+}
+
+func (o *operator) archiveURL() string {
+	if o.plan.s3 {
+		return s3dir.URL
+	}
+	return o.path("archive")
 }
 
 func (o *operator) putKey(file string) { o.check(os.WriteFile(file, []byte(o.key.String()), 0o600)) }
@@ -45,7 +58,10 @@ func (o *operator) savingFlags(m *machine) (flags []string) {
 		return nil
 	}
 	if o.plan.archive {
-		flags = append(flags, "--archive-url="+o.path("archive"))
+		flags = append(flags, "--archive-url="+o.archiveURL())
+	}
+	if o.plan.s3 {
+		flags = append(flags, "--archive-endpoint="+o.s3.Endpoint)
 	}
 	if o.plan.encrypted {
 		flags = append(flags, "--archive-recipient="+o.key.Recipient().String())
@@ -129,7 +145,11 @@ func (o *operator) savedRevision(cluster string) (revision int64) {
 			revision = max(revision, number(match[1]))
 		}
 	}
-	for _, path := range o.backups() {
+	return max(revision, highestRevision(o.backups()))
+}
+
+func highestRevision(backups []string) (revision int64) {
+	for _, path := range backups {
 		revision = max(revision, number(backupRevision.FindStringSubmatch(path)[1]))
 	}
 	return revision

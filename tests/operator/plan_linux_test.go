@@ -25,6 +25,7 @@ type plan struct {
 	voters                              int
 	replica, standby, auth              bool
 	archive, encrypted, backups, latest bool
+	s3                                  bool // the archive is a bucket
 	signal                              signal
 	steps                               []step // the first is the founding
 }
@@ -41,7 +42,9 @@ type settings int
 const (
 	savedStates settings = 1 << iota // an archive or backups
 	anArchive
+	aBucket
 	aKey
+	someBackups
 	latest
 )
 
@@ -80,6 +83,7 @@ func newPlan(rng *rand.Rand) plan {
 		}
 		p.steps, voters = append(p.steps, s), voters+s.procedure.adds
 	}
+	p.s3 = p.s3 || p.archive && rng.IntN(3) == 0
 	return p
 }
 
@@ -102,7 +106,9 @@ func (p *plan) chooseStep(rng *rand.Rand, voters int) (s step) {
 		needs |= s.during.needs
 	}
 	p.encrypted = p.encrypted || needs&aKey != 0
-	p.archive = p.archive || needs&(anArchive|aKey) != 0
+	p.s3 = p.s3 || needs&aBucket != 0
+	p.archive = p.archive || needs&(anArchive|aBucket|aKey) != 0
+	p.backups = p.backups || needs&someBackups != 0
 	if needs&(savedStates|latest) != 0 && !p.saves() {
 		p.archive = rng.IntN(2) == 0
 		p.backups = !p.archive
@@ -115,7 +121,8 @@ func (p plan) has(name string) bool { return strings.Contains(p.String(), name) 
 
 func (p plan) String() string {
 	text := fmt.Sprintf("%d voters, replica %t, standby %t, auth %t, archive %t, encrypted %t, backups %t, latest %t, "+
-		"signal %s", p.voters, p.replica, p.standby, p.auth, p.archive, p.encrypted, p.backups, p.latest, p.signal)
+		"S3 %t, signal %s",
+		p.voters, p.replica, p.standby, p.auth, p.archive, p.encrypted, p.backups, p.latest, p.s3, p.signal)
 	for _, s := range p.steps {
 		text += "; "
 		if s.slip != nil {
@@ -133,7 +140,9 @@ func seeded(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }
 
 func TestHundredSeedsHaveEveryProcedureSlipAndSignal(t *testing.T) {
 	var plans []string
-	names := []string{"encrypted true", "archive true, encrypted false", "archive false, encrypted false, backups true"}
+	names := []string{
+		"encrypted true", "archive true, encrypted false", "archive false, encrypted false, backups true", "S3 true",
+	}
 	for i := range uint64(100) {
 		plans = append(plans, newPlan(seeded(*firstSeed+i)).String())
 		t.Log("seed", *firstSeed+i, "has", plans[i])

@@ -34,9 +34,9 @@ func Env() []string {
 
 // Faults says how a server misbehaves. It is also unavailable while its directory is missing.
 type Faults struct {
-	DenyDownloads bool
-	Delay         time.Duration // of every request
-	BodyBytesMax  int64         // 0 is no limit
+	Deny         string        // an HTTP method that is forbidden on objects
+	Delay        time.Duration // of every request
+	BodyBytesMax int64         // 0 is no limit
 }
 
 // Server is an S3 server on loopback.
@@ -81,14 +81,14 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusRequestEntityTooLarge)
 	case key == "":
 		err = s.list(w, r.URL.Query().Get("prefix"), r.URL.Query().Get("start-after"))
+	case r.Method == faults.Deny:
+		refuse(w, http.StatusForbidden, "AccessDenied")
 	case r.Method == http.MethodPut:
 		err = s.put(key, body)
 	case r.Method == http.MethodDelete:
 		if err = os.Remove(s.path(key)); err == nil {
 			w.WriteHeader(http.StatusNoContent)
 		}
-	case faults.DenyDownloads:
-		refuse(w, http.StatusForbidden, "AccessDenied")
 	default:
 		err = s.get(w, key)
 	}
