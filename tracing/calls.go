@@ -70,28 +70,6 @@ func (t *Trip) timed() bool {
 	return t.fromClient() && !t.Waits && t.Compacted == 0 && !strings.HasPrefix(t.Method, "/etcdserverpb.Maintenance/")
 }
 
-// outcome returns calls.Refused, calls.Failed, or "" for a success and for the client's own doing.
-func (t *Trip) outcome(slow bool) calls.Outcome {
-	code := codes.Code(t.Code)
-	ofServer := strings.HasPrefix(t.Error, "etcdserver:")
-	// The client's cancellation can arrive just before the deadline passes here. Not every client sends its deadline.
-	timedOut := slow
-	if t.Deadline != 0 {
-		timedOut = 4*(t.Deadline-t.Ended) <= t.Ended-t.Arrived
-	}
-	switch {
-	case code == codes.Canceled && t.timed() && timedOut: // how a client's timeout usually arrives
-		return calls.Failed
-	case !t.failed(), t.Waits && (!ofServer || code != codes.Unavailable): // a step has its own outcome
-		return ""
-	case code == codes.ResourceExhausted, strings.HasSuffix(t.Error, "too many requests"):
-		return calls.Refused
-	case code == codes.Unknown && !slow && !timedOut: // such as "election: no leader"
-		return ""
-	}
-	return calls.Failed
-}
-
 // Count enters a request that has ended into the record, without tracing it. Finish calls it.
 func (t *Tracer) Count(trip *Trip) {
 	took, timed := trip.Ended-trip.Arrived, trip.timed()
@@ -114,11 +92,10 @@ func (t *Tracer) Count(trip *Trip) {
 	if slow {
 		t.calls.Add(calls.Label{Outcome: calls.Slow}, trip.Arrived, trip.Ended)
 	}
-	if o := trip.outcome(slow); o != "" {
-		t.calls.Add(calls.Label{Outcome: o, Name: codeName(trip.Code)}, trip.Arrived, trip.Ended)
-		if o == calls.Failed && trip.Queued != 0 {
-			t.calls.Add(calls.Label{Outcome: calls.FailedWrite, Name: codeName(trip.Code)}, trip.Arrived, trip.Ended)
-		}
+	if codes.Code(trip.Code) != codes.OK {
+		t.countError(trip, slow)
+	} else if trip.Conflict {
+		t.calls.Conflicts.Add(1)
 	}
 	if timed && trip.Work >= calls.WorkMin && !trip.small() {
 		t.calls.Work.Add(calls.Work{

@@ -59,6 +59,9 @@ type Trip struct {
 	Revision int64 // of the answer's header
 	Bytes    int64 // of the request and the answer
 
+	// Conflict is set for a transaction that went through the log, and whose comparison failed.
+	Conflict bool
+
 	// Work is the time that the member spent reading or applying this request itself.
 	Work time.Duration
 
@@ -69,6 +72,7 @@ type Trip struct {
 
 	Waits  bool    // its duration depends on clients, as that of a stream or a lock does: it is never slow
 	Step   bool    // it is a step of a sampled call, and its span is named after its Operation
+	Nested bool    // it is a step of any call, which returns its error to the client
 	Phases *Phases // of a lease request; nil for others
 
 	// Asker is asked what the request is when it is told of, before Finish returns; nil for those that etcd has no span of.

@@ -101,3 +101,36 @@ func TestTroubledRecordKeepsItsReleasedJSON(t *testing.T) {
 		t.Errorf("got %s, %v\nwant %s", got, err, released)
 	}
 }
+
+func TestLateVerdictsOfEarlierCallsAreDropped(t *testing.T) {
+	var r Recorder
+	for range 2 {
+		r.Add(Label{Outcome: Slow}, 0, 9*second)
+	}
+	earlier := r.Read(10*second, time.Second)
+	r.Add(Label{Judged, "network", "m1"}, 0, 9*second)
+	r.Add(Label{Judged, "fsync", "m1"}, 0, 9*second)
+	if got := r.Read(11*second, time.Second).Since(earlier); got.Troubled() {
+		t.Errorf("got %+v", got.Groups)
+	}
+	r.Add(Label{Outcome: Slow}, 10*second, 12*second)
+	r.Add(Label{Judged, "fsync", "m1"}, 10*second, 12*second)
+	got := r.Read(13*second, time.Second).Since(earlier).Total(Judged)
+	if got.Name != "fsync" || got.Count != 1 || got.Seconds != 2 {
+		t.Errorf("beside a new call: got %+v", got)
+	}
+}
+
+func TestRejectionsOfAllMembersGiveTheCommonestReasonAndNoGroup(t *testing.T) {
+	var sum Record
+	for _, reason := range []Reason{TooLarge, Malformed, Malformed} {
+		var r Recorder
+		r.Unserved.Add(1)
+		r.Add(Label{Outcome: Rejected, Name: string(reason)}, second, second)
+		sum.Merge(r.Read(3*second, time.Second))
+	}
+	const want = "Calls in the last 3 s: 3; 3 were rejected (mostly: malformed request, most recently 2 s ago)."
+	if sum.String() != want || sum.Groups != nil || sum.Count != 0 { // those two are all that an older member reads
+		t.Errorf("got %q with %v", sum, sum.Groups)
+	}
+}

@@ -3,16 +3,14 @@
 //
 // It counts every call, including each step of a lock and each request on a stream. A maintenance call, an open stream
 // and a wait for another client can fail, but are never slow.
+//
+// An error has one of three outcomes. A call has failed if the member could not serve it, and was refused if it met a
+// limit. Any other attempt was rejected: at the handshake, the login, a permission or the store.
 package calls
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
-	"time"
-
-	"sluice/internal/text"
 )
 
 // Outcome is what a Group has in common.
@@ -29,6 +27,14 @@ const (
 	Judged      Outcome = "judged" // Name is the verdict, and Where the member that it is about
 	Paused      Outcome = "paused" // pauses of the member Where, during which calls waited in its sockets
 )
+
+// The Name of these outcomes is a Reason. Members up to 0.9.0 report neither.
+const (
+	Rejected   Outcome = "rejected"
+	RefusedFor Outcome = "refused-for" // repeats the Refused calls
+)
+
+func (o Outcome) hasReason() bool { return o == Rejected || o == RefusedFor }
 
 // Label identifies a Group.
 type Label struct {
@@ -84,47 +90,86 @@ type Record struct {
 	Writes    float64 `json:"writes,omitempty"` // the calls that went to the log
 	SlowAbove float64 `json:"slow_above_s"`
 	Groups    []Group `json:"groups,omitempty"`
+
+	// Reasons has the groups with a Reason. They are apart, because older members take any of Groups for a fault.
+	Reasons   []Group `json:"reasons,omitempty"`
+	Unserved  float64 `json:"unserved,omitempty"`  // rejected attempts that reached no handler; Count lacks them
+	Conflicts float64 `json:"conflicts,omitempty"` // the Writes that were transactions with a failed comparison
 }
 
 // Since returns what has happened after an earlier record of the same Recorder.
 func (r Record) Since(earlier Record) Record {
-	d := Record{Seconds: r.Seconds - earlier.Seconds, Count: r.Count - earlier.Count, SlowAbove: r.SlowAbove}
-	d.Writes = r.Writes - earlier.Writes
-	for _, g := range r.Groups {
-		if i := earlier.index(g.Label); i >= 0 {
-			was := earlier.Groups[i]
+	d := Record{
+		Seconds: r.Seconds - earlier.Seconds, Count: r.Count - earlier.Count, Writes: r.Writes - earlier.Writes,
+		Unserved: r.Unserved - earlier.Unserved, Conflicts: r.Conflicts - earlier.Conflicts, SlowAbove: r.SlowAbove,
+	}
+	d.Groups = groupsSince(r.Groups, earlier.Groups, d.Seconds)
+	d.Reasons = groupsSince(r.Reasons, earlier.Reasons, d.Seconds)
+	d.dropEarlierVerdicts()
+	return d
+}
+
+func groupsSince(now, earlier []Group, seconds float64) (grown []Group) {
+	for _, g := range now {
+		if i := index(earlier, g.Label); i >= 0 {
+			was := earlier[i]
 			g.Count, g.Seconds, g.Bursts = g.Count-was.Count, g.Seconds-was.Seconds, max(g.Bursts-was.Bursts, 1)
 		}
 		if g.Count > 0 {
-			g.Peaks = slices.DeleteFunc(slices.Clone(g.Peaks), func(p Peak) bool { return p.Age > d.Seconds })
-			d.Groups = append(d.Groups, g)
+			g.Peaks = slices.DeleteFunc(slices.Clone(g.Peaks), func(p Peak) bool { return p.Age > seconds })
+			grown = append(grown, g)
 		}
 	}
-	return d
+	return grown
+}
+
+// dropEarlierVerdicts removes the verdicts that arrived within the interval, but whose calls had ended before it. A
+// group can mix both kinds, so it is also limited to the slow calls of the interval.
+func (r *Record) dropEarlierVerdicts() {
+	slow := r.Total(Slow)
+	r.Groups = slices.DeleteFunc(r.Groups, func(g Group) bool {
+		return g.Outcome == Judged && (g.Age > r.Seconds || slow.Count == 0)
+	})
+	for i, g := range r.Groups {
+		if g.Outcome == Judged {
+			r.Groups[i].Count, r.Groups[i].Seconds = min(g.Count, slow.Count), min(g.Seconds, slow.Seconds)
+		}
+	}
 }
 
 // Merge adds the record of another member.
 func (r *Record) Merge(other Record) {
 	r.Count += other.Count
 	r.Writes += other.Writes
+	r.Unserved += other.Unserved
+	r.Conflicts += other.Conflicts
 	r.Seconds, r.SlowAbove = max(r.Seconds, other.Seconds), max(r.SlowAbove, other.SlowAbove)
-	for _, g := range other.Groups {
-		if i := r.index(g.Label); i >= 0 {
-			r.Groups[i] = r.Groups[i].Add(g)
+	r.Groups, r.Reasons = mergeGroups(r.Groups, other.Groups), mergeGroups(r.Reasons, other.Reasons)
+}
+
+func mergeGroups(groups, others []Group) []Group {
+	for _, g := range others {
+		if i := index(groups, g.Label); i >= 0 {
+			groups[i] = groups[i].Add(g)
 		} else {
-			r.Groups = append(r.Groups, g)
+			groups = append(groups, g)
 		}
 	}
+	return groups
 }
 
-func (r Record) index(l Label) int {
-	return slices.IndexFunc(r.Groups, func(g Group) bool { return g.Label == l })
+func index(groups []Group, l Label) int {
+	return slices.IndexFunc(groups, func(g Group) bool { return g.Label == l })
 }
 
-// Total adds up the groups with an outcome. Its label is that of the group with the most time.
+// Total adds up the groups with an outcome. Its label is that of the group with the most time, or the commonest reason.
 func (r Record) Total(o Outcome) (sum Group) {
-	longestFirst := func(a, b Group) int { return cmp.Compare(b.Seconds, a.Seconds) }
-	for _, g := range slices.SortedStableFunc(slices.Values(r.Groups), longestFirst) {
+	groups, order := r.Groups, func(a, b Group) int { return cmp.Compare(b.Seconds, a.Seconds) }
+	if o.hasReason() {
+		groups = r.Reasons
+		order = func(a, b Group) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name)) }
+	}
+	for _, g := range slices.SortedStableFunc(slices.Values(groups), order) {
 		if g.Outcome == o {
 			sum = sum.Add(g)
 		}
@@ -135,40 +180,12 @@ func (r Record) Total(o Outcome) (sum Group) {
 // Troubled reports whether any call was slow, refused or failed, or may have waited for a paused member.
 func (r Record) Troubled() bool { return len(r.Groups) > 0 }
 
-// String describes the record in a sentence.
-func (r Record) String() string {
-	var parts []string
-	add := func(g Group, format string, args ...any) {
-		if g.Count > 0 {
-			parts = append(parts, fmt.Sprintf(format, args...)+Ago(g.Age)+")")
-		}
-	}
-	slow, refused, failed, paused := r.Total(Slow), r.Total(Refused), r.Total(Failed), r.Total(Paused)
-	mostly := ""
-	if g := r.Total(Judged); g.Count > 0 {
-		mostly = "mostly " + strings.TrimSuffix(g.Name+" on "+g.Where, " on ") + ", "
-	}
-	add(slow, "%s slow (up to %s without transfer, %s", were(slow.Count), Duration(slow.Longest()), mostly)
-	add(refused, "%s refused (", were(refused.Count))
-	add(failed, "%.0f failed (mostly %s, ", failed.Count, failed.Name)
-	add(paused, "some may have waited while %s was paused (up to %s, ", paused.Where, Duration(paused.Longest()))
-	if parts == nil {
-		parts = []string{"none failed or took over " + Duration(r.SlowAbove) + ", not counting their transfer"}
-	}
-	return fmt.Sprintf("Calls in the last %s: %.0f; %s.", Duration(r.Seconds), r.Count, strings.Join(parts, "; "))
-}
+// Attempts returns the number of calls, including those that reached no handler.
+func Attempts(r Record) float64 { return r.Count + r.Unserved }
 
-func were(n float64) string {
-	if n == 1 {
-		return "1 was"
-	}
-	return fmt.Sprintf("%.0f were", n)
+// ManyRejected returns the rejections, and reports whether they are at least a tenth of the attempts.
+func ManyRejected(r Record) (rejected Group, many bool) {
+	const countMin = 3 // fewer are somebody's typing mistakes
+	rejected = r.Total(Rejected)
+	return rejected, rejected.Count >= countMin && 10*rejected.Count >= Attempts(r)
 }
-
-// Duration formats seconds with about two digits.
-func Duration(seconds float64) string {
-	return text.Duration(time.Duration(seconds * float64(time.Second)))
-}
-
-// Ago formats the age of the last of some events.
-func Ago(seconds float64) string { return fmt.Sprintf("most recently %.0f s ago", max(seconds, 1)) }

@@ -20,6 +20,7 @@ const (
 // nanoseconds of one monotonic clock.
 type Recorder struct {
 	Reads, Writes, Untimed Counter
+	Unserved, Conflicts    atomic.Int64 // see Record
 	Work                   WorkLog
 	Traces                 TraceLog
 
@@ -93,13 +94,18 @@ func (r *Recorder) Read(now int64, slowAbove time.Duration) Record {
 	defer r.mu.Unlock()
 	record.Count = float64(r.Reads.count.Load() + r.Writes.count.Load() + r.Untimed.count.Load())
 	record.Writes = float64(r.Writes.count.Load())
+	record.Unserved, record.Conflicts = float64(r.Unserved.Load()), float64(r.Conflicts.Load())
 	for _, kept := range r.groups {
 		g := *kept
 		g.Age, g.Peaks = max(g.Age+record.Seconds, 0), slices.Clone(g.Peaks)
 		for i := range g.Peaks {
 			g.Peaks[i].Age += record.Seconds
 		}
-		record.Groups = append(record.Groups, g)
+		if g.Outcome.hasReason() {
+			record.Reasons = append(record.Reasons, g)
+		} else {
+			record.Groups = append(record.Groups, g)
+		}
 	}
 	return record
 }

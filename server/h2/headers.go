@@ -178,6 +178,7 @@ func (c *conn) open(b *headerBlock) error {
 		return nil
 	}
 	if st, code := r.verdict(); st != nil {
+		c.srv.reportInvalid(st.Err())
 		c.answerAtOnce(b, code, r.subtype, st)
 		return nil
 	}
@@ -186,6 +187,7 @@ func (c *conn) open(b *headerBlock) error {
 		st = status.Newf(codes.Unimplemented, "grpc: Decompressor is not installed for grpc-encoding %q", r.encoding)
 	}
 	if st != nil {
+		c.srv.reportInvalid(st.Err())
 		c.answerAtOnce(b, http.StatusOK, r.subtype, st)
 		return nil
 	}
@@ -221,6 +223,12 @@ func (s *Server) find(path string) (*method, *status.Status) {
 		return nil, status.Newf(codes.Unimplemented, "unknown service %v", name[:at])
 	}
 	return nil, status.Newf(codes.Unimplemented, "unknown method %v for service %v", name[at+1:], name[:at])
+}
+
+func (s *Server) reportInvalid(err error) {
+	if s.cfg.Invalid != nil {
+		s.cfg.Invalid(err)
+	}
 }
 
 // request is what the headers of a call say.

@@ -46,6 +46,9 @@ type Config struct {
 	// Refused is told of a call that does not reach its handler, because it is too large or diverted. It must not block
 	// or keep ctx, and may be nil.
 	Refused func(ctx context.Context, method string, err error)
+	// Invalid is told of a call with unusable headers or an unknown method, and of a unary request that cannot be
+	// decoded. It must not block, and may be nil.
+	Invalid func(err error)
 }
 
 // KeepAlive is the policy for pings. Zero fields get grpc's defaults.

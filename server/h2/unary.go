@@ -133,9 +133,10 @@ func (s *stream) decompress(buf mem.Buffer) (mem.BufferSlice, error) {
 func (s *stream) decodeFirst(v any) error {
 	err := s.unmarshal(&s.first, v)
 	if err != nil {
-		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
+		err = status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
+		s.c.srv.reportInvalid(err)
 	}
-	return nil
+	return err
 }
 
 // unmarshal decodes a message and frees it. The codec takes a reference of its own to what it keeps.

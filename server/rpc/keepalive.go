@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/calls"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/response"
 	"sluice/stages/apply/auth"
@@ -209,6 +210,7 @@ func (s *Server) renew(ctx context.Context, id int64) (*response.Message, error)
 			return nil, err
 		}
 		if ttl, err = s.renewOnce(ctx, id); errors.Is(err, expire.ErrNotFound) {
+			s.cfg.Tracer.CountRejected(calls.LeaseNotFound)
 			ttl, err = 0, nil
 		}
 	}

@@ -138,6 +138,7 @@ func (s *Server) write(ctx context.Context, r *wire.Request) (*response.Message,
 		memory.Release()
 		return nil, err
 	}
+	calltrace.NoteConflict(r, res.Body)
 	return s.encoded(&res, memory), nil
 }
 

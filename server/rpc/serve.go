@@ -25,6 +25,7 @@ func (s *Server) newTransport() *transport.Server {
 		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready, ConnState: cfg.ConnState,
 		Incoming: s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),
 		Refused: calltrace.Refused(cfg.Tracer), AwaitLeader: s.state.AwaitLeader,
+		Tracer: cfg.Tracer, Handshake: cfg.Handshake,
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,
 		StreamsMax:        cfg.StreamsMax,

@@ -93,7 +93,7 @@ func New(cfg Config, m Member) *Server {
 	fenced := func() error { return s.state.Withheld(serving.Read) }
 	s.watches = watchsend.New(watchsend.Config{
 		Open: m.OpenWatch, Header: s.header, Fenced: fenced, Auth: s.authTable, Recheck: cfg.RecheckWatches,
-		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Logger: s.logger, Now: cfg.Now,
+		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Tracer: cfg.Tracer, Logger: s.logger, Now: cfg.Now,
 	})
 	s.audit = cfg.Audit.Calls(s.identifyForAudit)
 	s.transport = s.newTransport()

@@ -37,8 +37,7 @@ func (c *Client) Mark(ctx context.Context) (Mark, error) {
 // Advise judges the load of the last minute, or since the last change of a setting.
 func (c *Client) Advise(ctx context.Context) (Advice, error) { return c.AdviseSince(ctx, Mark{}) }
 
-// AdviseSince judges the load since mark. A slow call that ended just before it can count too, because its verdict
-// comes a moment later.
+// AdviseSince judges the load since mark.
 func (c *Client) AdviseSince(ctx context.Context, mark Mark) (Advice, error) {
 	cluster, err := c.conn.Cluster(ctx)
 	if err != nil {

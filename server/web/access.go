@@ -9,7 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/calls"
 	"sluice/runtime/address"
+	"sluice/server/internal/unserved"
 )
 
 // adminPath is where what changes the member lies.
@@ -20,6 +22,7 @@ func (w *Web) hosts(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil && !w.hostAllowed(r.Host) {
 			w.cfg.Logger.Warn("rejecting HTTP request to prevent DNS rebinding attacks", zap.String("host", r.Host))
+			unserved.Explain(r.Context(), calls.Host)
 			http.Error(rw, fmt.Sprintf("the host %q is not among those of --host-whitelist", r.Host),
 				http.StatusMisdirectedRequest)
 			return

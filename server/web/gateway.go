@@ -15,10 +15,13 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"sluice/internal/calls"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/unserved"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/server/web/internal/wholeline"
@@ -99,6 +102,7 @@ func marshaler() *gwruntime.JSONPb {
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && r.TLS.PeerCertificates[0].Subject.CommonName != "" &&
 		g.cfg.AuthEnabled() {
+		unserved.Explain(r.Context(), calls.CertificateOnGateway)
 		http.Error(w, "CommonName of client sending a request against gateway will be ignored and not used as expected",
 			http.StatusBadRequest)
 		return
@@ -139,8 +143,19 @@ func refuse(ctx context.Context, mux *gwruntime.ServeMux, m gwruntime.Marshaler,
 	if b, ok := r.Body.(*boundedBody); ok && b.met {
 		err = errMessageTooLarge
 	}
+	explain(ctx, err)
 	if st := status.Convert(err); len(st.Proto().GetDetails()) > 0 { // the reference's bodies have none
 		err = status.Error(st.Code(), st.Message())
 	}
 	gwruntime.DefaultHTTPErrorHandler(ctx, mux, m, w, r, err)
+}
+
+// explain gives the reason for an error, in case the gateway has rejected the request itself.
+func explain(ctx context.Context, err error) {
+	switch {
+	case errors.Is(err, errMessageTooLarge):
+		unserved.Explain(ctx, calls.TooLarge)
+	case status.Code(err) == codes.InvalidArgument, errors.Is(err, io.EOF):
+		unserved.Explain(ctx, calls.Malformed)
+	}
 }

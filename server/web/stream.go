@@ -77,7 +77,9 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 			return
 		}
 		first := new(Req)
-		if err := requests.next(first); errors.Is(err, io.EOF) {
+		err = requests.next(first)
+		explain(ctx, err)
+		if errors.Is(err, io.EOF) {
 			out.fail(status.Error(codes.InvalidArgument, "request body is empty"))
 			return
 		} else if err != nil {

@@ -13,6 +13,9 @@ import (
 
 	"github.com/gorilla/websocket"
 	"go.uber.org/zap"
+
+	"sluice/internal/calls"
+	"sluice/server/internal/unserved"
 )
 
 // serveWebsocket runs one gateway call over a websocket: each text message in is one JSON request of the
@@ -29,6 +32,9 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 	// The handshake's SHA-1 only shows that the server knows the protocol.
 	fips140.WithoutEnforcement(func() { conn, err = upgrader.Upgrade(w, r, header) })
 	if err != nil {
+		if !g.originAllowed(r) {
+			unserved.Explain(r.Context(), calls.Host)
+		}
 		g.cfg.Logger.Debug("websocket upgrade failed", zap.Error(err)) // the upgrader has answered
 		return
 	}

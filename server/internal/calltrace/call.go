@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/calls"
 	"sluice/server/h2"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
@@ -69,11 +70,12 @@ func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err er
 }
 
 // Refused returns a function that traces a call which the transport refuses, such as an oversized one. It leaves out a
-// call that has waited at a gate, because the transport reports that as unserved too, and a diverted one, which the
-// client sends to another member.
+// call that has waited at a gate, because the transport reports that as unserved too. A diverted call is only counted,
+// because most clients send it to another member.
 func Refused(tracer *tracing.Tracer) func(ctx context.Context, method string, err error) {
 	return func(ctx context.Context, method string, err error) {
 		if status.Code(err) == codes.Unavailable {
+			tracer.CountUnserved(calls.Diverted)
 			return
 		}
 		trip := tracing.Trip{Arrived: math.MaxInt64}
@@ -137,6 +139,8 @@ func (c *Call) End(err error, bytes int) {
 			c.tracer.Count(&tracing.Trip{
 				Method: c.trip.Method, Arrived: now, Ended: now, Waits: true, Code: uint32(s.Code()), Error: s.Message(),
 			})
+		} else if reason := calls.ReasonOf(s.Message()); reason == calls.Malformed || reason == calls.TooLarge {
+			c.tracer.CountUnserved(reason) // the next request could not be received
 		}
 		return
 	}
@@ -177,7 +181,7 @@ func Step(ctx context.Context, asker tracing.Asker) (context.Context, *Call) {
 	}
 	c.decide()
 	step := &Call{Context: ctx, tracer: c.tracer}
-	step.trip = tracing.Trip{Method: c.trip.Method, Arrived: tracing.Clock(), Asker: asker}
+	step.trip = tracing.Trip{Method: c.trip.Method, Arrived: tracing.Clock(), Asker: asker, Nested: true}
 	if c.steps == 0 {
 		step.trip.Received(clientconn.FromContext(ctx).Received())
 		c.trip.Arrived = min(c.trip.Arrived, step.trip.Arrived)

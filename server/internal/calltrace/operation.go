@@ -149,3 +149,11 @@ func boolean(name string, value bool) tracing.Attr {
 	}
 	return a
 }
+
+// NoteConflict marks the trip of a transaction whose comparison has failed. body is its response without the header.
+func NoteConflict(r *wire.Request, body []byte) {
+	const succeededTag = 2 << 3 // the field comes first, and is absent if it is false
+	if r.Txn != nil && r.Trip != nil {
+		r.Trip.Conflict = len(body) == 0 || body[0] != succeededTag
+	}
+}

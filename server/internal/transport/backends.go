@@ -19,6 +19,7 @@ import (
 	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/drain"
+	"sluice/server/internal/unserved"
 )
 
 // backends are the servers to which connections are dispatched.
@@ -101,7 +102,9 @@ const grpcWorkersMax = 16384
 
 // newGRPC creates a grpc-go server with all services.
 func (s *Server) newGRPC(calls *drain.GRPC, workers int, extra ...grpc.ServerOption) *grpc.Server {
+	rejected := unserved.NewGRPC(s.cfg.Tracer)
 	opts := append([]grpc.ServerOption{
+		grpc.InTapHandle(rejected.Tap),
 		grpc.Creds(clientconn.Credentials(s.cfg.Tracker)),
 		grpc.ForceServerCodecV2(s.cfg.Codec),
 		grpc.UnaryInterceptor(s.cfg.Unary),
@@ -119,7 +122,7 @@ func (s *Server) newGRPC(calls *drain.GRPC, workers int, extra ...grpc.ServerOpt
 		opts = append(opts, grpc.StatsHandler(s.cfg.Audit.Stats()))
 	}
 	g := grpc.NewServer(opts...)
-	s.cfg.Register(s.cfg.Audit.Registrar(calls.Registrar(g)))
+	s.cfg.Register(s.cfg.Audit.Registrar(calls.Registrar(rejected.Registrar(g))))
 	return g
 }
 
@@ -157,7 +160,8 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming, Diverter: s.cfg.Diverter,
 		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
 		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests, OpenEnded: drain.OpenEnded,
-		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record,
+		Ended:   newEndings(s.cfg.Registry, s.cfg.Logger).record,
+		Invalid: func(err error) { unserved.Invalid(s.cfg.Tracer, err) },
 		Refused: func(ctx context.Context, method string, err error) {
 			s.cfg.Audit.Refused(ctx, method, err)
 			if s.cfg.Refused != nil {

@@ -9,8 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/unserved"
 )
 
 const (
@@ -69,6 +71,9 @@ func (s *Server) dispatch(ctx context.Context, b *backends, e *Endpoint, c *clie
 			_ = c.Close()
 			return
 		}
+		if first, _ := c.Peek(1); first[0] == tlsRecord { // that byte has been read already
+			s.cfg.Tracer.CountUnserved(calls.WrongScheme)
+		}
 	}
 	_ = c.SetDeadline(time.Time{})
 	switch {
@@ -88,7 +93,13 @@ func (s *Server) dispatchTLS(ctx context.Context, b *backends, e *Endpoint, c *c
 	secure := tls.Server(c, e.tls)
 	err := secure.HandshakeContext(ctx)
 	st := secure.ConnectionState()
+	if s.cfg.Handshake != nil && !st.DidResume {
+		s.cfg.Handshake(err)
+	}
 	if err != nil {
+		if reason := unserved.HandshakeReason(err); reason != "" {
+			s.cfg.Tracer.CountUnserved(reason)
+		}
 		LogRejected(s.cfg.Logger, "client")(c, st, err)
 		_ = secure.Close()
 		return

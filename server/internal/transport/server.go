@@ -27,6 +27,7 @@ import (
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/drain"
 	"sluice/stages/courtesy"
+	"sluice/tracing"
 )
 
 // Config describes the services and the limits of their connections. It has no defaults.
@@ -39,6 +40,10 @@ type Config struct {
 	Audit    *audit.Calls // is told of calls that reach no handler; may be nil
 	// Refused is also told of them, by the native transport only. It may be nil.
 	Refused func(ctx context.Context, method string, err error)
+	// Tracer counts the other attempts that reach no handler. It may be nil.
+	Tracer *tracing.Tracer
+	// Handshake is told the result of each TLS handshake, unless it resumes a session. It may be nil.
+	Handshake func(error)
 
 	Native   bool               // serve HTTP/2 with package h2 instead of grpc-go
 	Settled  []string           // see h2.Config

@@ -1,11 +1,14 @@
 package watchsend
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
 
 	"go.uber.org/zap"
+
+	"sluice/internal/calls"
 )
 
 const (
@@ -43,5 +46,15 @@ func (s *Senders) reportFailure(h responseHead) {
 	}
 	if s.failures.add(h.reason) {
 		s.cfg.Logger.Warn("cancelled a watcher as compacted", zap.String("reason", h.reason))
+	}
+}
+
+// countRejection counts a cancellation that the client has not asked for.
+func (s *Senders) countRejection(h responseHead) {
+	switch {
+	case h.compacted:
+		s.cfg.Tracer.CountRejected(calls.Compacted)
+	case h.reason != "":
+		s.cfg.Tracer.CountRejected(cmp.Or(calls.ReasonOf(h.reason), calls.Invalid))
 	}
 }

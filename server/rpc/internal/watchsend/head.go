@@ -16,7 +16,7 @@ const (
 type responseHead struct {
 	id                                     int64
 	created, canceled, compacted, fragment bool
-	reason                                 string // only if compacted
+	reason                                 string
 }
 
 // parseHead decodes a head that the watch stage has encoded.
@@ -29,7 +29,7 @@ func parseHead(encoded []byte) (h responseHead) {
 		var v uint64
 		if typ == protowire.VarintType {
 			v, _ = protowire.ConsumeVarint(encoded[protowire.SizeTag(num):])
-		} else if num == fieldCancelReason && h.compacted {
+		} else if num == fieldCancelReason {
 			h.reason, _ = protowire.ConsumeString(encoded[protowire.SizeTag(num):])
 		}
 		encoded = encoded[n:]

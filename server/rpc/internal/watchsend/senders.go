@@ -35,6 +35,7 @@ type Config struct {
 	Recheck bool
 	Buffers mem.BufferPool
 	Metrics *tracing.Metrics
+	Tracer  *tracing.Tracer // counts the watchers that end with an error; may be nil
 	Logger  *zap.Logger
 	Now     func() time.Time
 }

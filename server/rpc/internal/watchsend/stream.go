@@ -154,7 +154,9 @@ func (w *Stream) send(b *batch) error {
 	size, n := 0, 0
 	for i := range b.msgs {
 		if m := &b.msgs[i]; m.Count == 0 {
-			w.s.reportFailure(parseHead(m.Heads[0]))
+			head := parseHead(m.Heads[0])
+			w.s.countRejection(head)
+			w.s.reportFailure(head)
 		}
 		bytes, err := w.sendMessage(b, &b.msgs[i])
 		if err != nil {
