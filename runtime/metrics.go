@@ -46,6 +46,7 @@ func proposeMetrics(x *tracing.Metrics) propose.Metrics {
 func replicateMetrics(x *tracing.Metrics) replicate.Metrics {
 	return replicate.Metrics{
 		HasLeader: x.HasLeader, IsLeader: x.IsLeader, LeaderChanges: x.LeaderChanges, Committed: x.ProposalsCommitted,
+		LeaderLosses:  x.Own.LeaderLosses,
 		HeartbeatLate: x.HeartbeatSendFailures, LogEntries: x.Own.RaftLogEntries, LogBytes: x.Own.RaftLogBytes,
 		PastBytes: x.Own.RaftPastBytes, RereadBytes: x.Own.RaftRereadBytes,
 		Backlog: x.Own.RaftBacklogBytes, Unsynced: x.Own.RaftUnsyncedBytes, MsgAppDropped: x.Own.AppendsDropped,

@@ -94,6 +94,7 @@ type Metrics struct {
 	HasLeader     tracing.Gauge   // etcd_server_has_leader
 	IsLeader      tracing.Gauge   // etcd_server_is_leader
 	LeaderChanges tracing.Counter // etcd_server_leader_changes_seen_total
+	LeaderLosses  tracing.Counter // sluice_leader_losses_total
 	Committed     tracing.Gauge   // etcd_server_proposals_committed_total
 	HeartbeatLate tracing.Counter // etcd_server_heartbeat_send_failures_total
 	LogEntries    tracing.Gauge   // sluice_raft_log_entries
@@ -115,7 +116,8 @@ type Metrics struct {
 func (m Metrics) withDefaults() Metrics {
 	meter.Default[tracing.Gauge](tracing.Nop,
 		&m.HasLeader, &m.IsLeader, &m.Committed, &m.LogEntries, &m.LogBytes, &m.PastBytes, &m.Backlog, &m.Unsynced)
-	meter.Default[tracing.Counter](tracing.Nop, &m.LeaderChanges, &m.HeartbeatLate, &m.MsgAppDropped, &m.RereadBytes)
+	meter.Default[tracing.Counter](tracing.Nop,
+		&m.LeaderChanges, &m.LeaderLosses, &m.HeartbeatLate, &m.MsgAppDropped, &m.RereadBytes)
 	meter.Default[tracing.Observer](tracing.Nop, &m.Quorum, &m.Commit)
 	if m.Acked == nil {
 		m.Acked = func(uint64) tracing.Observer { return tracing.Nop }

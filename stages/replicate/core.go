@@ -79,6 +79,7 @@ type core struct {
 	forgetAfter int                  // ticks until a leader may be forgotten again
 
 	poll     poll
+	losses   losses
 	backoff  backoff
 	bootTerm uint64
 
@@ -117,6 +118,7 @@ type output struct {
 	noticed      []noticed
 	acked        []acked
 	confirmed    tracing.Stamp // heartbeats of read rounds that are answered; without its times
+	losses       int           // elections that no transfer had asked for
 	forgot       uint64        // term whose leader was forgotten because its process has died, 0 for none
 	dropped      int           // MsgApps
 	late         int64         // by how many nanoseconds a leader's heartbeat was late, 0 for not

@@ -159,6 +159,7 @@ func (c *core) stand(rd *raft.Ready) {
 	}
 	if c.standing.Leader != was.Leader || c.standing.Term != was.Term {
 		c.trails.follow(c.standing.Term, c.standing.Leader)
+		c.countLoss()
 	}
 	if c.standing.Leader != was.Leader {
 		c.leaderLeft = c.standing.Leader != 0 && !c.within(c.standing.Leader)

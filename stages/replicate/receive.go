@@ -58,7 +58,10 @@ func (c *core) receive(m *raftpb.Message) {
 		return
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
 		c.notePreVote(m)
+	case raftpb.MsgTimeoutNow:
+		c.noteTransfer(m)
 	case raftpb.MsgVote:
+		c.noteTransfer(m)
 		c.noteRival(m)
 		c.rejectOutdatedVote(m)
 	case raftpb.MsgVoteResp:

@@ -537,6 +537,9 @@ func (s *Stage) deliver(o *output) error {
 			s.cfg.Noticed.Noticed(o.noticed[i].context, o.noticed[i].term, o.noticed[i].index)
 		}
 	}
+	if o.losses > 0 {
+		s.cfg.Metrics.LeaderLosses.Add(float64(o.losses))
+	}
 	if o.forgot != 0 && s.cfg.Failover != nil {
 		s.cfg.Failover.Forgot(o.forgot)
 	}

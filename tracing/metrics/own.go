@@ -11,6 +11,7 @@ type Own struct {
 	RaftBacklogBytes  prometheus.Gauge   // sluice_raft_backlog_bytes
 	RaftUnsyncedBytes prometheus.Gauge   // sluice_raft_unsynced_bytes
 	AppendsDropped    prometheus.Counter // sluice_raft_append_dropped_total
+	LeaderLosses      prometheus.Counter // sluice_leader_losses_total
 	ProposalsRepeated prometheus.Counter // sluice_proposals_repeated_total
 	RaftQuorum        *Durations         // sluice_raft_quorum_seconds
 	RaftCommit        *Durations         // sluice_raft_commit_seconds
@@ -44,6 +45,7 @@ func newOwn(b builder) *Own {
 		RaftUnsyncedBytes: b.gauge("sluice_raft_unsynced_bytes", "Bytes applied and not yet synced on this member."),
 		AppendsDropped: b.counter("sluice_raft_append_dropped_total",
 			"Appends from the leader dropped because the disk or apply lagged."),
+		LeaderLosses: b.counter("sluice_leader_losses_total", "Elections other than leadership transfers."),
 		ProposalsRepeated: b.counter("sluice_proposals_repeated_total",
 			"Requests proposed again because their leader's term ended without them."),
 		RaftQuorum: b.durations("sluice_raft_quorum_seconds",
