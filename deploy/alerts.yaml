@@ -227,6 +227,26 @@ groups:
           summary: A member of {{ $labels.job }} cannot reach one of its peers.
           description: sluice status against each member gives the cause.
           runbook: docs/runbooks.md#a-member-is-down
+      - alert: SluiceMemberRestarting
+        # The first part also counts orderly restarts, such as a failing liveness probe's. It allows three rollouts.
+        expr: >-
+          changes(process_start_time_seconds{job="etcd"}[30m]) > 3
+          or max without (kind, runbook) (max_over_time(sluice_condition{kind="restarts"}[10m])) > 0
+        for: 1m
+        labels: {severity: critical, finding: restarts}
+        annotations:
+          summary: "{{ $labels.instance }} keeps restarting."
+          description: Its calls fail each time, and it may look healthy in between.
+          runbook: docs/runbooks.md#a-member-keeps-restarting
+      - alert: SluiceLeaderUnstable
+        # Leadership transfers, as in a rolling restart, do not count.
+        expr: max without (instance, kind, runbook) (max_over_time(sluice_condition{kind="elections"}[10m])) > 0
+        for: 1m
+        labels: {severity: warning, finding: elections}
+        annotations:
+          summary: The cluster {{ $labels.job }} keeps losing its leader.
+          description: Writes and linearizable reads wait during each election.
+          runbook: docs/runbooks.md#the-leader-keeps-changing
       - alert: SluiceNoSpaceAlarm
         expr: max without (instance) (sluice_alarm_raised{type="NOSPACE"}) > 0
         for: 1m

@@ -412,3 +412,33 @@ tests:
       - expr: &Problem count(ALERTS{alertname="SluiceProblem", alertstate="firing"})
         eval_time: 10m
       - {expr: *Problem, eval_time: 20m, exp_samples: [{value: 1}]}
+  - name: SluiceMemberRestarting
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{instance="a", job="etcd"}', values: 1x2 2x2 3x2 4x2 5x10}
+      - {series: 'process_start_time_seconds{instance="b", job="other"}', values: 1+1x20}
+    promql_expr_test:
+      - expr: &MemberRestarting count(ALERTS{alertname="SluiceMemberRestarting", alertstate="firing"})
+        eval_time: 11m
+      - {expr: *MemberRestarting, eval_time: 20m, exp_samples: [{value: 1}]}
+  - name: SluiceMemberRestarting while the member is down for two minutes of every three
+    interval: 1m
+    input_series:
+      - series: 'process_start_time_seconds{instance="a", job="etcd"}'
+        values: 1 stale _ 2 stale _ 3 stale _ 4 stale _ 5 stale _ 6x40
+      - series: 'sluice_condition{instance="a", job="etcd", kind="restarts"}'
+        values: 0 stale _ 0 stale _ 0 stale _ 1 stale _ 1 stale _ 1x5 0x34
+    promql_expr_test:
+      - {expr: *MemberRestarting, eval_time: 8m}
+      - {expr: *MemberRestarting, eval_time: 11m, exp_samples: [{value: 1}]}
+      - {expr: *MemberRestarting, eval_time: 14m, exp_samples: [{value: 1}]}
+      - {expr: *MemberRestarting, eval_time: 45m}
+  - name: SluiceLeaderUnstable
+    interval: 1m
+    input_series:
+      - {series: 'sluice_condition{instance="a", job="etcd", kind="elections"}', values: 0x10 1 0x10}
+      - {series: 'sluice_condition{instance="b", job="etcd", kind="elections"}', values: 0x10 1 0x10}
+    promql_expr_test:
+      - expr: &LeaderUnstable count(ALERTS{alertname="SluiceLeaderUnstable", alertstate="firing"})
+        eval_time: 10m
+      - {expr: *LeaderUnstable, eval_time: 20m, exp_samples: [{value: 1}]}

@@ -48,6 +48,8 @@ const (
 	Joining         Kind = "joining"
 	Unlisted        Kind = "unlisted"
 	Clock           Kind = "clock"
+	Restarts        Kind = "restarts"
+	Elections       Kind = "elections"
 	Notice          Kind = "notice"
 )
 
@@ -126,6 +128,14 @@ var table = []Spec{
 		Meaning: "One more failure would lose the quorum. Standbys do not count.",
 	},
 	{
+		Kind: Restarts, Runbook: "a-member-keeps-restarting", Alerts: "SluiceMemberRestarting",
+		Meaning: "A member has crashed three times within 30 minutes.",
+	},
+	{
+		Kind: Elections, Runbook: "the-leader-keeps-changing", Alerts: "SluiceLeaderUnstable",
+		Meaning: "The leader was lost three times within 30 minutes.",
+	},
+	{
 		Kind: Volume, Runbook: "a-volume-is-nearly-full", Alerts: "SluiceVolumeLow",
 		Meaning: "A volume is down to its reserve.",
 	},
@@ -178,8 +188,9 @@ var table = []Spec{
 	},
 	{
 		Kind: Credential, Runbook: "a-certificate-expires-or-does-not-load",
-		Alerts:  "SluiceCredentialExpiring SluiceCredentialReloadFailing",
-		Meaning: "A certificate or key file does not load, or has under 14 days and under a fifth of its lifetime left.",
+		Alerts: "SluiceCredentialExpiring SluiceCredentialReloadFailing",
+		Meaning: "A certificate or key file does not load, locks out new clients, " +
+			"or has under 14 days and under a fifth of its lifetime left.",
 	},
 	{
 		Kind: Setting, Runbook: "a-setting-is-ignored", Alerts: "SluiceSettingIgnored",

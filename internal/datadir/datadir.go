@@ -28,6 +28,7 @@ const (
 	ChangedValues = "changed-values"
 	BeforeRepair  = "db.before-repair"
 	Notice        = "notice"
+	Crashes       = "crashes"
 	Ticket        = ".ticket"
 	Timeline      = "archive"
 	ArchiveState  = "archive.json"

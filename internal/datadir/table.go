@@ -62,6 +62,11 @@ var table = []File{
 		Unreadable: "No notice is shown.", Copy: no, Delete: yes,
 	},
 	{
+		Name: Crashes, Dirs: []Dir{Snap},
+		Meaning:    "The times of the last [crashes](../runbooks.md#a-member-keeps-restarting). An orderly stop removes it.",
+		Unreadable: "Earlier crashes are not counted.", Copy: no, Delete: "Yes, with that effect",
+	},
+	{
 		Name: Timeline, Dirs: []Dir{Snap}, Meaning: "The name of the cluster's [timeline](../backups.md#timelines).",
 		Unreadable: "The member learns it from a peer, or else begins another.", Copy: no,
 		Delete: "Yes, and always in a copy that will run beside the original",

@@ -181,6 +181,8 @@ func slowFaults() []fault {
 func conditionFaults() []fault {
 	return []fault{
 		{name: "few connections are left", kind: "connections", alert: "SluiceConnectionsNearLimit", inject: holdConnections},
+		{name: "a member keeps crashing", kind: "restarts", alert: "SluiceMemberRestarting", inject: killLeaderThreeTimes},
+		{name: "the leader keeps changing", kind: "elections", alert: "SluiceLeaderUnstable", inject: killLeaderThreeTimes},
 		{name: "leases expire late", kind: "leases", alert: "SluiceLeasesOverdue", inject: delayRevocations},
 		{name: "a view is leaked", kind: "view", alert: "SluiceViewHeld", after: 5 * time.Minute, inject: leakView},
 		{name: "a clock is wrong", kind: "clock", alert: "SluiceWarning", text: "10m0s ahead", inject: advanceClock},
@@ -268,6 +270,15 @@ func kill(members ...int) injection {
 			}
 		}
 	}
+}
+
+func killLeaderThreeTimes(t *testing.T, l *lab) func() {
+	for range 3 {
+		l.lead(t, l.last)
+		l.restart(t)
+		testkit.Check(t, l.Await(t.Context()))
+	}
+	return func() { l.lead(t, l.first) }
 }
 
 func freeze(t *testing.T, l *lab) func() {

@@ -51,6 +51,7 @@ var runbooksWithoutCommands = []string{
 	"A value has changed", "Two members are not connected", "An endpoint fails or belongs to another cluster",
 	"Peers would reject a certificate", "Audit lines are lost", "Add a removed member back", "A member waits to join",
 	"A voter is not listed", "There is a notice", "The root password is lost", "The cluster would not come back",
+	"A member keeps restarting", "The leader keeps changing", "New clients cannot connect",
 	// The groups:
 	"Members and quorum", "Space and alarms", "Load", "Backups and damage", "Configuration and logs",
 }

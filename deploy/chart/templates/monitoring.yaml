@@ -21,7 +21,7 @@ spec:
 {{- range $alerts.groups }}
 {{- range .rules }}
 {{- $expr := regexReplaceAll `\b(sluice|etcd|process|grpc_server)_\w+` .expr (print "${0}" $job) }}
-{{- $_ := set . "expr" ($expr | replace "}{" "," | replace `{job="etcd"}` $job) }}
+{{- $_ := set . "expr" ($expr | replace `}{job="etcd"}` "}" | replace "}{" "," | replace `{job="etcd"}` $job) }}
 {{- end }}
 {{- end }}
 ---

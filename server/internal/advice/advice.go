@@ -10,8 +10,9 @@
 // The sum has two exceptions. The pause of a member that other programs have starved counts as CPU time, and the CPU
 // time of a full load is left out of the comparison with a fault.
 //
-// Each rule returns a diagnosis, and only diagnosis.write makes sentences of it. The tests replay recorded trials; see
-// package internal/testkit/trials before you change a rule.
+// cluster.judge has the order of the rules: limits that a setting can raise come before that sum. Each rule returns a
+// diagnosis, diagnosis.write makes sentences of it, and WithCapacity puts a finding before them. The tests replay
+// recorded trials; see package internal/testkit/trials before you change a rule.
 //
 // A setting is recommended only if work measurably waits at its limit. A limit also makes work wait when the disk or
 // the CPU behind it is saturated. Raising it then only moves the queue, so the resource is reported instead. The
@@ -71,6 +72,10 @@ type Advice struct {
 	Finding      condition.Kind `json:"finding,omitempty"`       // the kind of the finding with which Summary begins
 	SlowestTrace *calls.Trace   `json:"slowest_trace,omitempty"` // of the interval, if any was exported
 
+	// Concern is set if the clients have nothing to wait for, but something still needs a look. Members up to 0.9.0 do
+	// not report it.
+	Concern Concern `json:"concern,omitempty"`
+
 	named            []namedMember // for the findings, which have only IDs
 	rare             bool          // see diagnosis
 	rule             string        // an admission rule to set
@@ -92,11 +97,12 @@ type Member struct {
 	Learner       bool
 	Host, User    string // of the client that has sent it nearly all bytes, if one has
 
-	Calls    *calls.Record // which can reach back further than Meters; nil for a member that keeps none
-	Work     calls.Work
-	Election calls.Election
-	Etcd     bool
-	Ack      float64 // the least time in which it has lately acknowledged an entry; 0 if that is unknown
+	Calls     *calls.Record // which can reach back further than Meters; nil for a member that keeps none
+	Work      calls.Work
+	Election  calls.Election
+	Restarted float64 // its uptime, if it has restarted within the interval; otherwise 0
+	Etcd      bool
+	Ack       float64 // the least time in which it has lately acknowledged an entry; 0 if that is unknown
 }
 
 const (
@@ -115,16 +121,19 @@ const (
 func Advise(members []Member, hasLeader bool) Advice {
 	c := newCluster(members)
 	c.rank()
-	d := c.judge(hasLeader)
-	if (d.kind == Idle || d.kind == Clients) && len(c.unmetered) > 0 {
+	d := c.withRejections(c.judge(hasLeader))
+	if d.foundNoLimit() && d.concern == "" && len(c.unmetered) > 0 {
 		d.doubts("calls to %s are not counted", text.List(c.unmetered))
 	}
 	if c.ownLoad > 0 {
 		d.note("Not compared: %s of the waiting was for CPU time, as under any full load.", percent(c.ownLoad))
 	}
 	c.noteElection(d)
-	if c.record.Count > 0 {
+	if calls.Attempts(c.record) > 0 {
 		d.note("%s", c.record)
+	}
+	if starts := describeRestarts(members); starts != "" {
+		d.note("%s", starts)
 	}
 	if n := c.requests.Count; n > 0 {
 		d.evidence = append(d.evidence, c.gateNotes(d.setting)...)
@@ -162,11 +171,14 @@ func (c *cluster) judge(hasLeader bool) *diagnosis {
 	admitted := c.admitted()
 	rules := []func() *diagnosis{
 		c.refusals, admitted.gates, admitted.smallBatches, c.backendCommits, admitted.linger, c.revocations,
-		c.tracingCost, c.largest, c.watchers, c.requestGate, c.slowEtcd, c.remainder, c.clients,
+		c.contention, c.tracingCost, c.largest, c.watchers, c.requestGate, c.slowEtcd, c.remainder, c.unfeltDisk,
+		c.clients,
 	}
 	if c.requests.Count < requestsMin && c.requests.Seconds < requestSecondsMin ||
 		c.inFlight() < inFlightMin && c.resource() == "" {
-		rules = []func() *diagnosis{c.refusals, c.revocations, c.watchers, c.slowEtcd, c.remainder, idle}
+		rules = []func() *diagnosis{
+			c.refusals, c.revocations, c.contention, c.watchers, c.slowEtcd, c.remainder, c.unfeltDisk, idle,
+		}
 	}
 	for _, rule := range rules {
 		if d := rule(); d != nil {
@@ -178,8 +190,8 @@ func (c *cluster) judge(hasLeader bool) *diagnosis {
 
 func (c *cluster) clients() *diagnosis {
 	d := &diagnosis{
-		kind: Clients, fact: stating("the clients are the limit"),
-		cure: "No setting will help: the cluster could serve more concurrent requests than it receives. " + checkClients,
+		kind: Clients, fact: stating("nothing is slow"),
+		cure: "The cluster could serve more concurrent requests than it receives. " + checkClients,
 	}
 	if m, busy := c.worst(func(m Member) float64 { return m.Meters.diskBusy() }); busy >= saturated {
 		d.note("The disk of %s is saturated, with %s for a sync, but requests hardly wait for it.",
@@ -192,7 +204,7 @@ func (c *cluster) clients() *diagnosis {
 
 func idle() *diagnosis {
 	return &diagnosis{
-		kind: Idle, fact: stating("there is too little load to find a bottleneck"),
+		kind: Idle, fact: stating("nothing is slow, and there is too little load to find a bottleneck"),
 		cure: "Ask again under load, for example during sluice bench. " + checkClients,
 	}
 }

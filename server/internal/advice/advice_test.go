@@ -267,7 +267,7 @@ func TestSaturatedDiskThatDelaysNoCallIsNamed(t *testing.T) {
 	members := healthy()
 	members[2].Meters.Stages["persist"] = Stage{Disk: Timing{16, 9.6}, Items: 100_000, Bytes: 30e6}
 	a := Advise(members, true)
-	if a.Bottleneck != Clients || !strings.Contains(a.Evidence[0], "The disk of m3 is saturated") {
+	if a.Bottleneck != Clients || !strings.Contains(a.Headline, "The disk of m3 takes 600 ms") {
 		t.Errorf("got %+v", a)
 	}
 }

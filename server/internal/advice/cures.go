@@ -34,16 +34,20 @@ func (c *cluster) describeFirst(suspects []suspect) *diagnosis {
 	d := c.describe(first)
 	var shares []string
 	for _, s := range suspects {
-		name := string(s.kind)
-		if members := c.describe(s).members; members != nil {
-			name += " (" + strings.Join(members, ", ") + ")"
+		name, other := string(s.kind), c.describe(s)
+		if other.restart {
+			name = "restart"
+		}
+		if other.members != nil {
+			name += " (" + strings.Join(other.members, ", ") + ")"
 		}
 		shares = append(shares, name+" "+percent(s.share))
 	}
 	d.evidence = slices.Insert(d.evidence, 0,
 		fmt.Sprintf("Share of the waiting, in which slow calls weigh more: %s.", strings.Join(shares, ", ")))
 	for _, s := range suspects[1:] {
-		if s.kind != Unknown && s.share >= closeRatio*first.share {
+		sameRestart := d.restart && c.describe(s).restart
+		if s.kind != Unknown && !sameRestart && s.share >= closeRatio*first.share {
 			d.doubts("%s (%s) and %s (%s) cost about as much", first.kind, percent(first.share), s.kind, percent(s.share))
 		}
 	}
@@ -58,6 +62,9 @@ func (c *cluster) describeFirst(suspects []suspect) *diagnosis {
 
 // describe names a suspect's members and its cure.
 func (c *cluster) describe(s suspect) *diagnosis {
+	if d := c.restart(s.age); d != nil && (s.kind == Network || s.kind == Pause || s.kind == Unknown) {
+		return d
+	}
 	d := &diagnosis{kind: s.kind, members: s.where.leading()}
 	m := c.member(d.members[0])
 	d.setAge(s.age, s.slow.Longest())
@@ -71,7 +78,7 @@ func (c *cluster) describe(s suspect) *diagnosis {
 	case Flood:
 		describeFlood(d, m)
 	case Leader:
-		return c.describeElection(s)
+		return c.withRestart(c.describeElection(s), s.age)
 	case Watchers:
 		d.fact = stating("events for the watchers of %s %s its CPU time", m.Name, verb{"take", "took"})
 		d.cure = spreadWatchers

@@ -17,7 +17,9 @@ type diagnosis struct {
 	age     float64 // of a cause that has ended
 	unsure  bool
 	doubt   string // why, unless the fact says so
-	rare    bool   // the cause has delayed only a few calls
+	concern Concern
+	restart bool // the cause is a member's restart
+	rare    bool // the cause has delayed only a few calls
 
 	evidence []string
 	culprit  string // the line of evidence about the most expensive calls
@@ -47,6 +49,8 @@ func stating(format string, args ...any) fact { return fact{format, args} }
 func (d *diagnosis) note(format string, args ...any) {
 	d.evidence = append(d.evidence, fmt.Sprintf(format, args...))
 }
+
+func (d *diagnosis) foundNoLimit() bool { return d.kind == Idle || d.kind == Clients }
 
 // setAge notes that a cause has ended, unless its next calls could still be in flight.
 func (d *diagnosis) setAge(age, longestCall float64) {
@@ -89,7 +93,7 @@ func (d diagnosis) write() Advice {
 	return Advice{
 		Bottleneck: d.kind, Headline: headline, Summary: strings.TrimSpace(headline + " " + d.cure),
 		Evidence: append([]string{}, d.evidence...), Culprit: d.culprit, Members: d.members, Unsure: d.unsure,
-		Ended: d.age, Setting: d.setting, Recommended: d.recommended,
+		Ended: d.age, Setting: d.setting, Recommended: d.recommended, Concern: d.concern,
 		rare: d.rare, rule: d.rule, moveFrom: d.moveFrom, moveTo: d.moveTo,
 	}
 }

@@ -21,24 +21,29 @@ var bottlenecks = map[condition.Kind]Bottleneck{
 	condition.NoLeader: Leader, condition.Alarm: Alarm, condition.Quota: Capacity, condition.Volume: Capacity,
 }
 
-// warnings lists the findings that can stop some clients without any sign in the members' records.
-var warnings = []condition.Kind{condition.Quota, condition.Volume, condition.Behind, condition.Link}
+// stopsClients reports whether a finding can stop some clients without any sign in the members' records.
+func stopsClients(f findings.Finding) bool {
+	return f.Level == condition.Bad || slices.Contains(
+		[]condition.Kind{condition.Quota, condition.Volume, condition.Behind, condition.Link, condition.Restarts}, f.Kind)
+}
 
 // WithCapacity returns a with the cluster's findings, which must be sorted.
 //
 // A problem comes first. An election or a cause that still lasts follows it, unless the problem stops the requests. Any
-// other answer becomes evidence. One of the warnings comes first only if no other cause is known.
+// other answer becomes evidence. A warning comes first only if no other cause is known.
 func (a Advice) WithCapacity(found []findings.Finding) Advice {
-	found = slices.DeleteFunc(slices.Clone(found), func(f findings.Finding) bool {
-		return f.Level != condition.Bad && !slices.Contains(warnings, f.Kind)
-	})
-	found = slices.CompactFunc(found, func(f, g findings.Finding) bool { return f.Kind == g.Kind })
+	found = slices.CompactFunc(slices.Clone(found), func(f, g findings.Finding) bool { return f.Kind == g.Kind })
 	if len(found) == 0 {
 		return a
 	}
 	a.Evidence = slices.Clone(a.Evidence)
-	if found[0].Level == condition.Bad || a.foundNoLimit() || a.Bottleneck == Unknown && a.Unsure {
-		a, found = a.after(found[0], found), found[1:]
+	noCause := a.foundNoLimit() || a.Bottleneck == Unknown && a.Unsure
+	switch i := slices.IndexFunc(found, stopsClients); {
+	case i >= 0 && (noCause || found[i].Level == condition.Bad):
+		a = a.after(found[i], found)
+		found = slices.Delete(found, i, i+1)
+	case a.foundNoLimit():
+		a, found = a.afterWarning(found[0]), found[1:]
 	}
 	for _, f := range found {
 		a.Evidence = append(a.Evidence, text.Printable(f.Text))
@@ -48,6 +53,16 @@ func (a Advice) WithCapacity(found []findings.Finding) Advice {
 }
 
 func (a Advice) foundNoLimit() bool { return a.Bottleneck == Idle || a.Bottleneck == Clients }
+
+// afterWarning puts a warning before an advice that has found no limit. The bottleneck stays.
+func (a Advice) afterWarning(f findings.Finding) Advice {
+	if a.Concern == "" && !a.Unsure || a.Concern == UnfeltDisk && strings.HasSuffix(f.Text, findings.DiskRisk) {
+		a.Headline = "No finished call was slow."
+		a.Summary = a.Headline + " " + checkClients
+	}
+	a.Finding, a.Summary = f.Kind, strings.TrimSuffix(text.Printable(f.Text), ".")+". "+a.Summary
+	return a
+}
 
 // after puts the first of some findings before the advice.
 func (a Advice) after(first findings.Finding, found []findings.Finding) Advice {

@@ -39,7 +39,7 @@ func TestAPresentProblemComesBeforeTheLoadsAnswer(t *testing.T) {
 		"little space":            {idle, list{quota}, Capacity, "Nearly full. - sluice status"},
 		"little space and a disk": {disk, list{quota}, Disk, "The load. Cure. - Nearly full."},
 		"member that is behind":   {idle, list{finding(condition.Warn, condition.Behind, "Behind.")}, Unknown, "Behind."},
-		"other warning":           {idle, list{warning}, Idle, "The load. Cure."},
+		"other warning":           {idle, list{warning}, Idle, "A sync was slow. No finished call was slow."},
 		"lost member":             {load(diagnosis{kind: Clients}), list{down}, Unknown, "m3 is down: refused - sluice"},
 		"lost member and a limit": {limit, list{down, down}, Setting, "m3 is down: refused. The load. Cure. - sluice"},
 		"lost leader":             {load(diagnosis{kind: Leader, age: 5}), list{down}, Leader, "m3 is down: refused. The load, most"},

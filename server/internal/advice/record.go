@@ -3,6 +3,7 @@ package advice
 import (
 	"fmt"
 	"math"
+	"strings"
 
 	"sluice/internal/calls"
 	"sluice/internal/text"
@@ -18,10 +19,11 @@ func Experience(members []Member) (r calls.Record, description string) {
 			r.Merge(*m.Calls)
 		}
 	}
+	description = strings.TrimSpace(r.String() + " " + describeRestarts(members))
 	if missing == nil {
-		return r, r.String()
+		return r, description
 	}
-	return r, fmt.Sprintf("%s Calls to %s are not counted.", r, text.List(missing))
+	return r, fmt.Sprintf("%s Calls to %s are not counted.", description, text.List(missing))
 }
 
 // remainder explains the trouble in the record that no other rule has. It ranks the slow calls of the whole minute,
@@ -52,6 +54,8 @@ func (c *cluster) remainder() *diagnosis {
 		d.cure, d.rule, d.moveTo = "Act only if that recurs.", "", "" // the present load shows no need for a cure
 	case changed && math.Abs(failed.Age-election.Age) < 1 && failed.Count > 0:
 		d = c.describeChange(election)
+	case failed.Count > 0 && c.restart(failed.Age) != nil:
+		d = c.restart(failed.Age)
 	case slow.Count > 0:
 		d.fact = stating("the slow calls have no verdict yet")
 		d.cure = "Ask again in a moment. With --trace-slow=0, they get none."

@@ -12,6 +12,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/server/config"
 	"sluice/server/internal/daemon/joining"
+	"sluice/server/internal/daemon/lockout"
 	"sluice/server/internal/findings"
 )
 
@@ -37,6 +38,29 @@ func (d *Daemon) reportConditions() {
 	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
 		set.Probe("peer-certificate", func() []condition.Condition { return d.checkPeerCertificates(listener) })
 	}
+}
+
+// watchClientFiles reports a reload that locks out clients. It returns the function that observes their handshakes.
+func (d *Daemon) watchClientFiles() (handshake func(error), err error) {
+	files := d.cfg.ClientTLS
+	if files.Empty() {
+		return nil, nil
+	}
+	var hosts []string
+	for _, u := range d.cfg.AdvertiseClientURLs {
+		if u.Scheme == "https" {
+			hosts = append(hosts, u.Hostname())
+		}
+	}
+	inForce, err := d.credentials.InForce(files.CertFile, files.KeyFile, files.TrustedCAFile)
+	if err != nil {
+		return nil, err
+	}
+	check := lockout.New(lockout.Config{
+		CertFile: files.CertFile, CAFile: files.TrustedCAFile, Hosts: hosts, InForce: inForce,
+	})
+	d.conditions.Probe("lockout", check.Conditions)
+	return check.Handshake, nil
 }
 
 func (d *Daemon) checkTelemetry() []condition.Condition {

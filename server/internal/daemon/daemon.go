@@ -173,6 +173,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	d.log.Info(message, zap.String("local-member-id", text.Hex(d.member.MemberID())),
 		zap.String("cluster-id", text.Hex(d.member.ClusterID())), zap.Uint64("commit-index", d.member.CommitIndex()))
 	d.warnPeerURLMismatch()
+	d.recordStart()
 	d.runTracer(ctx)
 	d.serveWhileJoining()
 	d.member.Start(ctx)
@@ -256,6 +257,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 	ctx, cancel = context.WithTimeout(context.Background(), d.cfg.RequestTimeout()+stopExtra)
 	err := d.member.Stop(ctx)
 	cancel()
+	d.recordStop(err)
 	for _, s := range d.peers {
 		d.log.Info("stopping serving peer traffic", zap.String("address", s.listener.Addr().String()))
 		s.stop()

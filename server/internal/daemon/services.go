@@ -20,6 +20,7 @@ import (
 	"sluice/server/internal/daemon/writes"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/unserved"
 	"sluice/server/jwt"
 	"sluice/server/rpc"
 	"sluice/server/web"
@@ -96,6 +97,9 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	services.ConnState = d.clientConnState
 	services.Audit, services.BackupRole = d.audit, c.Text("backup-role")
 	services.MaintenanceRole = c.Text("maintenance-role")
+	if services.Handshake, err = d.watchClientFiles(); err != nil {
+		return err
+	}
 	d.clients = rpc.New(services, d.member)
 	d.reportConditions()
 	d.pipeline = d.newPipeline()
@@ -116,7 +120,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 			return fmt.Errorf("connect the gateway: %w", err)
 		}
 		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
-			Conn: d.audit.GatewayConn(d.local), Logger: d.log,
+			Conn: d.audit.GatewayConn(unserved.GatewayConn(d.local)), Logger: d.log,
 			BodyBytesMax: jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes, CORS: c.CORS,
 			AuthEnabled:    func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
 			TxnOpsMax:      int(c.TxnOpsMax),
@@ -128,7 +132,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		pages.Gateway = d.audit.Gateway(pages.Gateway)
 	}
 	d.web = web.New(pages)
-	d.handler = d.roles().HTTP(d.web.Client())
+	d.handler = d.roles().HTTP(unserved.Gateway(d.tracer, d.web.Client()))
 	return nil
 }
 

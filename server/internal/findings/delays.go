@@ -30,24 +30,30 @@ func (f *Figures) delays(leader bool) (found []condition.Condition) {
 	slow := func(level condition.Level, d time.Duration, format string, args ...any) condition.Condition {
 		return condition.Slow.At(level, format, append(args, text.Duration(d))...).Ranked(d)
 	}
+	// The meters know only the bucket of a maximum, whose lower bound is half of its upper one.
+	over := func(upper time.Duration, format string, args ...any) condition.Condition {
+		return slow(condition.Warn, upper/2, format, args...).Ranked(upper)
+	}
 	for _, s := range f.Stages {
 		switch {
+		case s.isSteadilySlowDisk():
+			disk := slow(stuckLevel(s.InHand), s.FsyncMean, "The disk of {member} takes %s for a sync.")
+			found = append(found, disk.See(diskRunbook).Ranked(max(s.Fsync, s.InHand)))
 		case s.InHand > StuckAbove:
 			stuck := slow(stuckLevel(s.InHand), s.InHand, "%s on {member} has been working on one batch for %s.", s.Name)
 			if s.Name == "persist" { // calls may not wait for it, and then the advice names no cause
-				stuck = stuck.See("a-disk-is-slow")
+				stuck = stuck.See(diskRunbook)
 			}
 			found = append(found, stuck)
 		case s.Name == "backend": // no request waits for it
 		case s.Fsync > SlowAbove:
-			found = append(found,
-				slow(condition.Warn, s.Fsync, "An fsync of %s on {member} takes up to %s.", s.Name).See("a-disk-is-slow"))
+			found = append(found, over(s.Fsync, "An fsync of %s on {member} has taken over %s.", s.Name).See(diskRunbook))
 		case s.Service > SlowAbove:
-			found = append(found, slow(condition.Warn, s.Service, "%s on {member} takes up to %s for a batch.", s.Name))
+			found = append(found, over(s.Service, "%s on {member} has taken over %s for a batch.", s.Name))
 		}
 	}
 	if leader && f.QuorumWait > SlowAbove {
-		found = append(found, slow(condition.Warn, f.QuorumWait, "{member} waits up to %s for a quorum.").
+		found = append(found, over(f.QuorumWait, "{member} has waited over %s for a quorum.").
 			See("the-leader-waits-for-its-followers"))
 	}
 	for _, b := range f.Mailboxes {
@@ -100,6 +106,9 @@ const Idle = "The cluster is idle."
 // Summary describes the load of a cluster without findings.
 func Summary(c Cluster) string {
 	const busyMin = 0.3
+	if _, many := calls.ManyRejected(c.Calls); many { // the rates would include rejected writes
+		return "The members are healthy, but have rejected many attempts of their clients."
+	}
 	var reads, writes, busy float64
 	var busiest string
 	for _, m := range c.Members {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/internal/condition"
 )
 
@@ -26,6 +27,7 @@ type Cluster struct {
 	HasLeader  bool
 	Redundancy *Redundancy // nil if unknown
 	Alarms     []Alarm
+	Calls      calls.Record // of all members in the last minute
 	// Endpoint is a client URL for the commands, or empty. Revision and CompactRevision are those of its member.
 	Endpoint                  string
 	Revision, CompactRevision int64
@@ -87,7 +89,8 @@ type Stage struct {
 	Name           string
 	Busy           float64       // share of the time
 	InHand         time.Duration // spent on the current batch
-	Service, Fsync time.Duration // the longest recent ones
+	Service, Fsync time.Duration // upper bounds of the longest recent ones
+	FsyncMean      time.Duration // 0 for older members
 }
 
 // Mailbox is the state of a queue.
@@ -102,8 +105,9 @@ type Mailbox struct {
 // The list is never nil.
 func Assess(c Cluster) []Finding {
 	found := slices.Concat(c.quorum(), c.alarms(), c.quota(), c.prefixQuotas(), c.archiveLag(), c.differences())
+	badCertificate := slices.ContainsFunc(c.Members, reports(condition.PeerCertificate))
 	for _, m := range c.Members {
-		found = append(found, condition.About(m.ID, m.Name, append(m.state(), c.behind(m)...)...)...)
+		found = append(found, condition.About(m.ID, m.Name, append(m.state(badCertificate), c.behind(m)...)...)...)
 		for _, own := range m.Conditions {
 			same := func(f condition.Condition) bool { return f.Kind == own.Kind && f.Text == own.Text }
 			if !slices.ContainsFunc(found, same) { // several members can report one fact
@@ -112,6 +116,7 @@ func Assess(c Cluster) []Finding {
 		}
 	}
 	condition.Sort(found)
+	c.addDiskRisk(found)
 	return From(found)
 }
 

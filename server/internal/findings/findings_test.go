@@ -320,7 +320,7 @@ var scenarios = []struct {
 		name: "a stuck stage comes before its mailbox", count: 4,
 		want: `^bad full-mailbox: Mailbox propose on m1.*\n` +
 			`bad slow: persist on m2 has been working on one batch for 2 s.*\n` +
-			`bad slow: A message in mailbox persist.*\nwarn slow: m1 waits up to 262 ms for a quorum`,
+			`bad slow: A message in mailbox persist.*\nwarn slow: m1 has waited over 131 ms for a quorum`,
 		change: func(c *Cluster) {
 			leader, slow := c.Members[0].Figures, c.Members[1].Figures
 			leader.QuorumWait, leader.Mailboxes = 2*SlowAbove, []Mailbox{{Name: "propose", Capacity: 64, Fill: 1}}
@@ -369,5 +369,15 @@ func TestSummaryDescribesTheLoad(t *testing.T) {
 	want := "500 writes and 30 reads per second. The busiest stage is persist on m2, at 60 %."
 	if got := Summary(c); got != want {
 		t.Error(got)
+	}
+}
+
+func TestSilentPeerIsNotCalledPausedBesideABadPeerCertificate(t *testing.T) {
+	found := Assess(Cluster{HasLeader: true, Members: []Member{
+		{ID: "1", Conditions: []condition.Condition{condition.PeerCertificate.Warn("Peers would reject it.")}},
+		{ID: "2", Absence: &Absence{}},
+	}})
+	if f := found[0]; strings.Contains(f.Text, "paused") || !strings.HasSuffix(f.Runbook, "reject-a-certificate") {
+		t.Errorf("got %+v", f)
 	}
 }

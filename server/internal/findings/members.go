@@ -21,7 +21,7 @@ func (c Cluster) quorum() (found []condition.Condition) {
 			f = condition.NoLeader.Bad("%s The live voters, %d of %d, are not a quorum.", f.Text, r.Live, r.Voters).
 				See("lost-quorum")
 		}
-		if slices.ContainsFunc(c.Members, Member.misaddressed) { // no member is lost, so a forced start would be wrong
+		if slices.ContainsFunc(c.Members, reports(condition.PeerURL)) { // no member is lost, so no forced start
 			f = f.See("a-peer-url-matches-no-listener")
 		}
 		found = append(found, f)
@@ -37,12 +37,16 @@ func (c Cluster) quorum() (found []condition.Condition) {
 	return found
 }
 
-func (m Member) misaddressed() bool {
-	return slices.ContainsFunc(m.Conditions, func(c condition.Condition) bool { return c.Kind == condition.PeerURL })
+// reports returns a test for a member that has a condition of some kind.
+func reports(kind condition.Kind) func(Member) bool {
+	return func(m Member) bool {
+		return slices.ContainsFunc(m.Conditions, func(c condition.Condition) bool { return c.Kind == kind })
+	}
 }
 
-// state returns the findings about a member that does not do its part, and may be unable to say so.
-func (m Member) state() (found []condition.Condition) {
+// state returns the findings about a member that does not do its part, and may be unable to say so. badCertificate
+// says that any member reports an unusable peer certificate.
+func (m Member) state(badCertificate bool) (found []condition.Condition) {
 	if m.Repairing { // it has no connections or figures meanwhile
 		return append(found, condition.Repairing.Warn("{member} is being repaired."))
 	}
@@ -51,12 +55,12 @@ func (m Member) state() (found []condition.Condition) {
 			condition.Fenced.Bad("{member} is fenced: it serves no clients until its data is verified or repaired."))
 	}
 	if m.Absence != nil {
-		found = append(found, m.Absence.finding())
+		found = append(found, m.Absence.finding(badCertificate))
 	}
 	return found
 }
 
-func (a Absence) finding() condition.Condition {
+func (a Absence) finding(badCertificate bool) condition.Condition {
 	f := condition.Unreachable.Bad("{member} does not respond")
 	switch {
 	case a.Disconnected:
@@ -71,7 +75,10 @@ func (a Absence) finding() condition.Condition {
 		f.Text += ": " + a.Cause
 	}
 	f.Text += "."
-	if !a.Disconnected && f.Level == condition.Bad {
+	if !a.Disconnected && badCertificate {
+		f.Text += " It is still connected, but new connections may fail on a peer certificate."
+		f = f.See("peers-would-reject-a-certificate")
+	} else if !a.Disconnected && f.Level == condition.Bad {
 		f.Text += " It is still connected, so it may be paused, or the network may drop large packets."
 	}
 	if a.PeerURL != "" {

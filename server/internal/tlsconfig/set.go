@@ -108,6 +108,28 @@ func (s *Set) revocations(file string) *credential[revocations] {
 	return list
 }
 
+// Loaded is one version of a listener's files.
+type Loaded struct {
+	Chain []*x509.Certificate // the leaf first
+	CAs   *x509.CertPool      // nil without a CA file
+}
+
+// InForce returns a function that gives the version in force without reading the files. caFile may be empty.
+func (s *Set) InForce(certFile, keyFile, caFile string) (func() Loaded, error) {
+	pair, err := s.keyPair(certFile, keyFile, false)
+	if err != nil {
+		return nil, err
+	}
+	if caFile == "" {
+		return func() Loaded { return Loaded{Chain: pair.inForce().chain} }, nil
+	}
+	cas, err := s.bundle(caFile)
+	if err != nil {
+		return nil, err
+	}
+	return func() Loaded { return Loaded{pair.inForce().chain, cas.inForce().pool} }, nil
+}
+
 // FollowKeys calls apply with the contents of two key files, now and after every change. Either name may be empty. If
 // apply fails, it must leave its previous keys in force. isPEM is false for a raw secret.
 func (s *Set) FollowKeys(privateFile, publicFile string, isPEM bool, apply func(private, public []byte) error) error {

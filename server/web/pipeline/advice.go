@@ -27,6 +27,8 @@ type Tuning struct {
 	Traces []calls.Trace `json:"traces,omitempty"`
 	// Election is the member's latest of the last minute. Members up to 0.8.0 report none.
 	Election calls.Election `json:"election,omitzero"`
+	// Restarted is the uptime of a member that has restarted in the last minute. Members up to 0.9.0 do not report it.
+	Restarted float64 `json:"restarted_s,omitempty"`
 	Process
 }
 
@@ -44,6 +46,9 @@ func (p *Pipeline) SettingsChanged() { p.history.restart() }
 func (p *Pipeline) tuning(withKeys bool) *Tuning {
 	t := &Tuning{Settings: map[string]string{}}
 	t.Totals, t.Recent = p.history.report()
+	if up := p.history.uptime(); p.cfg.Restarted && up < historyMax*sampleEvery {
+		t.Restarted = up.Seconds()
+	}
 	if tracer := p.cfg.Tracer; tracer != nil {
 		t.Calls, t.Work, t.Acks = new(p.history.calls(historyMax)), tracer.HeaviestWork(), map[string]float64{}
 		t.Traces, t.Election = p.exportedTraces(), tracer.LastElection()
@@ -107,9 +112,9 @@ func (r Report) members(since Report) []advice.Member {
 		}
 		members[i].Settings, members[i].Ceilings, members[i].Meters = t.Settings, t.Ceilings, &t.Recent
 		members[i].Tracing, members[i].Calls, members[i].Work = t.Tracing, t.Calls, t.Work
-		members[i].Election = t.Election
+		members[i].Election, members[i].Restarted = t.Election, t.Restarted
 		if before := since.Tuning[m.ID]; before != nil && before.Instance == t.Instance { // else it has restarted
-			members[i].Meters = new(t.Totals.Sub(before.Totals))
+			members[i].Meters, members[i].Restarted = new(t.Totals.Sub(before.Totals)), 0
 			if t.Calls != nil {
 				members[i].Calls = &members[i].Meters.Calls
 			}

@@ -36,6 +36,13 @@ type Cluster struct {
 type Calls struct {
 	Record calls.Record `json:"record"`
 	Text   string       `json:"text"`
+	// Restarted says that a member has restarted in that minute, so that its earlier calls are missing.
+	Restarted bool `json:"restarted,omitempty"`
+}
+
+// Notable reports whether Text has more to say than that all calls were served. c may be nil.
+func (c *Calls) Notable() bool {
+	return c != nil && (c.Record.Troubled() || len(c.Record.Reasons) > 0 || c.Restarted)
 }
 
 // Reach says how a member's figures came.
@@ -191,6 +198,8 @@ type Stage struct {
 	Service Spread  `json:"service"`
 	Write   *Spread `json:"write,omitempty"` // of stages with a disk
 	Fsync   *Spread `json:"fsync,omitempty"`
+	// FsyncMean is exact, unlike the percentiles. Members up to 0.9.0 do not report it.
+	FsyncMean float64 `json:"fsync_mean_us,omitempty"`
 }
 
 // Watch is the watchers by what they wait for.

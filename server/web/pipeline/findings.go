@@ -21,6 +21,9 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 		return c.Findings, c.Summary
 	}
 	in := findings.Cluster{HasLeader: c.Leader != ""}
+	if c.Calls != nil {
+		in.Calls = c.Calls.Record
+	}
 	if h := c.Health; h != nil {
 		in.Redundancy = &findings.Redundancy{Voters: h.Voters, Live: h.Live, FailuresTolerated: h.FailuresTolerated}
 	}
@@ -38,7 +41,7 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 	found = findings.Assess(in)
 	if len(found) == 0 {
 		summary = findings.Summary(in)
-		if c.Calls != nil && (summary != findings.Idle || c.Calls.Record.Troubled()) {
+		if c.Calls != nil && (summary != findings.Idle || c.Calls.Notable()) {
 			summary += " " + c.Calls.Text
 		}
 	}
@@ -108,7 +111,7 @@ func (f *Figures) assessable() *findings.Figures {
 	for _, s := range f.Stages {
 		stage := findings.Stage{Name: s.Name, Busy: s.Busy, Service: fromMicros(s.Service.Worst)}
 		if s.Fsync != nil {
-			stage.Fsync = fromMicros(s.Fsync.Worst)
+			stage.Fsync, stage.FsyncMean = fromMicros(s.Fsync.Worst), fromMicros(s.FsyncMean)
 		}
 		out.Stages = append(out.Stages, stage)
 	}

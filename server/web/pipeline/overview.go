@@ -39,12 +39,12 @@ func (c *Cluster) meanRequest() *steps.Request {
 	return steps.Mean(loads)
 }
 
-// headline is the first sentence of the advice if that names a bottleneck, and otherwise that of the summary.
+// headline is the first sentence of the advice if that has found anything, and otherwise that of the summary.
 func (c *Cluster) headline() string {
 	if len(c.Findings) > 0 {
 		return ""
 	}
-	if c.Advice.Bottleneck != advice.Idle && c.Advice.Bottleneck != advice.Clients {
+	if !advice.AllClear(*c.Advice) {
 		return advice.Headline(*c.Advice)
 	}
 	return advice.FirstSentence(c.Summary)

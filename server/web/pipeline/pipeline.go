@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/internal/condition"
 	"sluice/runtime/settings"
 	"sluice/server/internal/advice"
@@ -100,19 +101,22 @@ type Config struct {
 	Conditions *condition.Set
 	// Tracer has the record of the clients' calls. Without it, the advice sees only the mean times of unary calls.
 	Tracer *tracing.Tracer
+	// Restarted says that the member has run before this process.
+	Restarted bool
 }
 
 // Pipeline is the page of one member. New makes it, Run keeps its readings.
 type Pipeline struct {
 	// Fixed at New.
-	cfg      Config
-	started  time.Time
-	page     func() page // built on first use
-	sampler  sampler
-	history  history
-	growth   growth
-	pressure pressure
-	spanLoss spanLoss
+	cfg       Config
+	started   time.Time
+	page      func() page // built on first use
+	sampler   sampler
+	history   history
+	growth    growth
+	pressure  pressure
+	spanLoss  spanLoss
+	elections elections
 
 	forPage, forTune peers
 }
@@ -152,6 +156,7 @@ func New(cfg Config) *Pipeline {
 		history: history{metrics: cfg.Metrics, tracer: cfg.Tracer, cpu: tracing.NewCPUMeter()},
 	}
 	p.history.uptime = func() time.Duration { return cfg.Now().Sub(p.started) }
+	p.history.records = []calls.Record{cfg.Tracer.Calls().Record} // calls can fail before Run begins
 	if cfg.Conditions != nil {
 		cfg.Metrics.Registry().MustRegister(gauge{p})
 	}
@@ -165,6 +170,7 @@ func (p *Pipeline) Run(ctx context.Context) {
 		p.sampleCapacity()
 		p.samplePressure()
 		p.sampleSpanLoss()
+		p.sampleElections()
 	})
 }
 
@@ -281,8 +287,10 @@ func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Rep
 	}
 	p.addHealth(c)
 	if p.cfg.Tracer != nil {
+		members := r.members(Report{})
 		c.Calls = new(Calls)
-		c.Calls.Record, c.Calls.Text = advice.Experience(r.members(Report{}))
+		c.Calls.Record, c.Calls.Text = advice.Experience(members)
+		c.Calls.Restarted = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Restarted > 0 })
 	}
 	c.Findings, c.Summary = c.Assess()
 	c.Advice = new(p.pageAdvice(r))

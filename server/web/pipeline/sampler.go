@@ -224,6 +224,7 @@ func stageOf(now *tracing.Reading, long, short *reading, rate func(float64) floa
 		w := spread(now.Write.Counts[:], before.Write.Counts[:], late.Write.Counts[:])
 		y := spread(now.Sync.Counts[:], before.Sync.Counts[:], late.Sync.Counts[:])
 		s.Write, s.Fsync = &w, &y
+		s.FsyncMean = micros((now.Sync.Sum - before.Sync.Sum) / time.Duration(max(y.Count, 1)))
 	}
 	return s
 }

@@ -17,7 +17,7 @@ func TestEachMembersWriteAndSyncTimesAreShown(t *testing.T) {
 	text := clusterText(&pipeline.Cluster{Members: []pipeline.Member{
 		{Name: "m1", Reach: pipeline.Live, Figures: &pipeline.Figures{}}, {Name: "m2", Reach: pipeline.Live, Figures: busy},
 	}})
-	if !strings.Contains(strings.Join(strings.Fields(text), " "), "SYNC P99 m1 - - - m2 170.0 ms 80.0 ms 90.0 ms") {
+	if !strings.Contains(strings.Join(strings.Fields(text), " "), "SYNC P99 m1 - - - m2 ~170 ms ~80 ms ~90 ms") {
 		t.Error(text)
 	}
 }

@@ -114,7 +114,9 @@ func (r response) separateFrom(other response) bool {
 // the peers cannot reach the member, and it may name keys.
 func (r response) addOwn(list []condition.Condition, shown *pipeline.Cluster) []condition.Condition {
 	same := func(f pipeline.Finding) func(condition.Condition) bool {
-		return func(c condition.Condition) bool { return c.Kind == f.Kind && c.Text == f.Text }
+		return func(c condition.Condition) bool {
+			return c.Kind == f.Kind && strings.TrimSuffix(c.Text, " "+findings.DiskRisk) == f.Text
+		}
 	}
 	own := conditionsOf(r.report.Cluster, r.self)
 	if own == nil { // an older member
@@ -126,9 +128,16 @@ func (r response) addOwn(list []condition.Condition, shown *pipeline.Cluster) []
 		}
 	}
 	for _, f := range own {
-		if !slices.ContainsFunc(list, same(f)) {
-			list = append(list, condition.Condition(f))
+		if slices.ContainsFunc(list, same(f)) {
+			continue
 		}
+		if slices.ContainsFunc(shown.Findings, func(s pipeline.Finding) bool { // only the cluster's view shows the risk
+			return s.Member == f.Member && s.Kind == f.Kind && s.Runbook == f.Runbook &&
+				strings.HasSuffix(s.Text, findings.DiskRisk)
+		}) {
+			f.Text += " " + findings.DiskRisk
+		}
+		list = append(list, condition.Condition(f))
 	}
 	return list
 }

@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf16"
 
+	"sluice/internal/calls"
 	"sluice/internal/clientapi"
 	"sluice/internal/condition"
 	"sluice/internal/text"
@@ -78,16 +79,17 @@ func heading(c *pipeline.Cluster) string {
 }
 
 func memberTable(c *pipeline.Cluster, members []pipeline.Member) string {
-	rows := [][]string{{"MEMBER", "ID", "ROLE", "STATE", "VERSION", "APPLIED"}}
+	rows := [][]string{{"MEMBER", "ID", "ROLE", "STATE", "VERSION", "APPLIED", "UPTIME"}}
 	for _, m := range members {
-		version, applied := m.Version, ""
+		version, applied, uptime := m.Version, "", ""
 		if f := m.Figures; f != nil {
 			version = cmp.Or(version, pipeline.VersionPrefix+f.Version)
 			if m.Reach == pipeline.Live {
 				applied = strconv.FormatUint(f.Raft.Applied, 10)
+				uptime = calls.Duration(max(math.Floor(f.Up), 1))
 			}
 		}
-		rows = append(rows, []string{name(m), m.ID, role(c, m), state(m), version, applied})
+		rows = append(rows, []string{name(m), m.ID, role(c, m), state(m), version, applied, uptime})
 	}
 	return table(rows)
 }
@@ -138,20 +140,14 @@ func databaseTable(members []pipeline.Member) string {
 
 // latencyTable shows the slowest kind of write and the WAL's syncs over the last ten seconds. It is empty without any.
 func latencyTable(members []pipeline.Member) string {
-	millis := func(micros float64) string {
-		if micros == 0 {
-			return ""
-		}
-		unit := math.Pow10(int(math.Log10(micros)) - 1) // keeps two digits, because the histogram's buckets are coarse
-		return fmt.Sprintf("%.1f ms", math.Round(micros/unit)*unit/1000)
-	}
-	rows, measured := [][]string{{"MEMBER", "WRITE P99", "SYNC P50", "SYNC P99"}}, false
+	rows, measured := [][]string{{"MEMBER", "WRITE P99", "SYNC MEAN", "SYNC P99"}}, false
 	for _, m := range members {
 		if m.Figures == nil || m.Reach != pipeline.Live {
 			continue
 		}
 		var write float64
 		var sync pipeline.Spread
+		mean := ""
 		for _, r := range m.Figures.Requests {
 			if clientapi.IsWrite(r.Method) {
 				write = max(write, r.Took.P99)
@@ -161,14 +157,26 @@ func latencyTable(members []pipeline.Member) string {
 			if s.Name == "persist" && s.Fsync != nil {
 				sync = *s.Fsync
 			}
+			if s.Name == "persist" && s.FsyncMean > 0 {
+				mean = fmt.Sprintf("%.1f ms", s.FsyncMean/1000)
+			}
 		}
 		measured = measured || write > 0 || sync.Count > 0
-		rows = append(rows, []string{name(m), millis(write), millis(sync.P50), millis(sync.P99)})
+		rows = append(rows, []string{name(m), estimate(write), cmp.Or(mean, estimate(sync.P50)), estimate(sync.P99)})
 	}
 	if !measured {
 		return ""
 	}
 	return table(rows)
+}
+
+// estimate formats a percentile, which is accurate only to a factor of two.
+func estimate(micros float64) string {
+	if micros == 0 {
+		return ""
+	}
+	unit := math.Pow10(int(math.Log10(micros)) - 1) // keeps two digits
+	return "~" + text.Amount(math.Round(micros/unit)*unit/1000, "ms")
 }
 
 // quotaTable lists the prefix quotas of the responding member. It is empty without any.
@@ -228,18 +236,14 @@ func findingsText(c *pipeline.Cluster) string {
 	if len(c.Findings) == 0 {
 		blocks = append(blocks, paragraph("OK: ", "  ", c.Summary))
 	}
-	// The advice can know of slow calls to an etcd member, which the record lacks.
-	if c.Calls == nil || c.Advice == nil || !c.Calls.Record.Troubled() && c.Advice.Bottleneck != advice.Unknown {
-		return strings.Join(blocks, "\n")
-	}
-	if len(c.Findings) > 0 { // otherwise the summary has it
+	if len(c.Findings) > 0 && c.Calls.Notable() { // otherwise the summary has it
 		blocks = append(blocks, paragraph("", "  ", c.Calls.Text))
 	}
-	headline := advice.Headline(*c.Advice)
-	if headline == "" { // the advice would repeat a finding
-		return strings.Join(blocks, "\n")
+	out := strings.Join(blocks, "\n")
+	if c.Advice != nil && !advice.AllClear(*c.Advice) && advice.Headline(*c.Advice) != "" {
+		out += paragraph("Advice: ", "  ", advice.Headline(*c.Advice))
 	}
-	return strings.Join(blocks, "\n") + paragraph("Advice: ", "  ", headline)
+	return out
 }
 
 func name(m pipeline.Member) string { return cmp.Or(m.Name, m.ID) }

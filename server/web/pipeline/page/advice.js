@@ -17,16 +17,17 @@ async function revealCulprit(token) {
   culprit.due = performance.now() + USAGE_POLL;
 }
 
-function updateAdvice({ advice, findings }, token) {
+function updateAdvice({ advice, findings, calls }, token) {
   const panel = byID("advice");
-  panel.hidden = !advice || (Boolean(advice.finding) && !advice.headline); // it would only repeat a finding
+  const onlyRepeatsFinding = advice && advice.finding && !advice.headline && !(calls && calls.record.reasons);
+  panel.hidden = !advice || Boolean(onlyRepeatsFinding);
   if (panel.hidden) return;
   if (advice.culprit) revealCulprit(token);
   if (!advice.culprit || culprit.token !== token) culprit.text = "";
   const evidence = advice.evidence.filter((text) => !findings.some((f) => f.text === text))
     .map((text) => (text === advice.culprit && culprit.text) || text);
   mark(panel, "data-bottleneck", advice.bottleneck);
-  put(byID("advice-summary"), advice.finding ? advice.summary.slice(advice.summary.lastIndexOf(advice.headline)) : advice.summary);
+  put(byID("advice-summary"), advice.finding && advice.headline ? advice.summary.slice(advice.summary.lastIndexOf(advice.headline)) : advice.summary);
   byID("advice-evidence").replaceChildren(...evidence.map((text) => make("li", {}, text)));
   showTrace(advice.slowest_trace);
   const steps = (advice.steps || []).map((s) => "# on the machine or in the container of " + s.members.join(", ") + "\n" + s.command);

@@ -109,8 +109,8 @@ function drawChart() {
     ...[...marks.filter((m) => m.kind !== "election"), ...marks.filter((m) => m.kind === "election")] // which stay on top
       .map((m) => make("path", { class: "mark", "data-kind": m.kind, d: `M${x(m.at)} ${floor}V8l-4 -7h8l-4 7` }, make("title", {}, markText(m)))),
     make("path", { class: "p99", d: linePath(p99, x, y) }), make("path", { class: "p50", d: linePath(p50, x, y) }));
-  put(byID("chart-p50"), p50.at(-1) ? duration(p50.at(-1)) : "–");
-  put(byID("chart-p99"), p99.at(-1) ? duration(p99.at(-1)) : "–");
+  put(byID("chart-p50"), p50.at(-1) ? estimate(p50.at(-1)) : "–");
+  put(byID("chart-p99"), p99.at(-1) ? estimate(p99.at(-1)) : "–");
   replaceItems(byID("chart-marks"), marks.slice(-MARKS_LISTED).map((m) => make("li", { "data-kind": m.kind, title: m.text }, listedText(m))));
 }
 

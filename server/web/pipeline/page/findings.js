@@ -16,7 +16,7 @@ function updateFindings(cluster) {
   const selection = getSelection(), copying = !selection.isCollapsed && byID("verdict").contains(selection.anchorNode);
   if (found.length && copying && byID("verdict").dataset.level === level && byID("main").dataset.figures === "live") return;
   const folded = found.slice(1).filter((f) => f.kind === "slow"), shown = found.filter((f) => !folded.includes(f));
-  const headline = make("li", { "data-bottleneck": cluster.advice.bottleneck }, cluster.headline);
+  const headline = make("li", { "data-bottleneck": cluster.advice.concern || cluster.advice.bottleneck }, cluster.headline);
   showVerdict(level, { ok: "OK", warn: "Warning", bad: "Problem" }[level], found.length ? shown.map(drawFinding) : [headline], folded.map(drawFinding));
 }
 

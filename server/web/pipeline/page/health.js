@@ -39,6 +39,8 @@ function stateCell(m, cluster) {
   return [h.defragmenting ? "defragmenting" : h.state, STATE_LEVELS[h.state]];
 }
 
+function uptimeCell(m) { return m.reach === "live" && m.figures ? [span(m.figures.up_s), ""] : ["unknown", "none"]; }
+
 function tolerance(h) {
   const n = h.failures_tolerated;
   if (n < 0) return "The live voters are not a quorum";
@@ -55,10 +57,11 @@ function updateHealth(cluster) {
   const members = cluster.members.filter((m) => m.health), body = byID("health-members").tBodies[0];
   while (body.rows.length > members.length) body.lastChild.remove();
   members.forEach((m, i) => {
-    if (!body.rows[i]) body.append(make("tr", {}, make("th", { scope: "row" }), ...[1, 2, 3, 4, 5].map(() => make("td", {}))));
+    if (!body.rows[i]) body.append(make("tr", {}, make("th", { scope: "row" }), ...[1, 2, 3, 4, 5, 6].map(() => make("td", {}))));
     mark(body.rows[i], "data-name", m.name);
     const cells = [[m.name || m.id, ""], [m.version || "unknown", m.version ? "" : "none"],
-      m.id === cluster.leader ? ["leader", "leader"] : [m.health.role, ""], stateCell(m, cluster), jobCell(m.health.scrub), backupCell(m.health.backup)];
+      m.id === cluster.leader ? ["leader", "leader"] : [m.health.role, ""], stateCell(m, cluster), uptimeCell(m),
+      jobCell(m.health.scrub), backupCell(m.health.backup)];
     cells.forEach(([text, level], n) => { put(body.rows[i].cells[n], text); mark(body.rows[i].cells[n], "data-level", level); });
   });
 }

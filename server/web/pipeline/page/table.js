@@ -157,11 +157,12 @@ function updateStage(c, figures, stage, reach) {
   c.bar.style.width = 100 * stage.busy + "%";
   const list = stage.service.n === 0 ? [["idle", ""]] : [["service", pair(stage.service)], ["batch", count(stage.batch)], ["busy", Math.round(100 * stage.busy) + " %"]];
   if (stage.fsync && stage.fsync.n > 0) list.push(["fsync", pair(stage.fsync)]);
+  if (stage.fsync_mean_us) list.push(["mean fsync", duration(stage.fsync_mean_us)]);
   if (stage.name === "replicate" && figures.quorum.n > 0) list.push(["quorum", pair(figures.quorum)]);
   if (stage.name === "propose") list.push(...inTurn(figures, "client"));
   facts(c.rest, list);
   const worst = Math.max(stage.service.worst_us, stage.fsync ? stage.fsync.worst_us : 0);
-  put(c.alert, reach !== "live" ? "" : held > STUCK ? "on one batch for " + duration(held) : level !== "ok" && worst > SLOW ? "up to " + duration(worst) + " for one batch" : "");
+  put(c.alert, reach !== "live" ? "" : held > STUCK ? "on one batch for " + duration(held) : level !== "ok" && worst > SLOW ? "over " + duration(worst / 2) + " for one batch" : "");
 }
 
 // inTurn tells what waits for its client's turn.
@@ -173,7 +174,7 @@ function inTurn(figures, name) {
 // updateRequests tells how long the calls of the most called methods took.
 function updateRequests(c, figures) {
   const list = figures.requests.slice(0, 3)
-    .map((r) => [r.method, count(r.rate) + "/s, p50 " + duration(r.took.p50_us) + ", p99 " + duration(r.took.p99_us)]).concat(inTurn(figures, "read-budget"));
+    .map((r) => [r.method, count(r.rate) + "/s, p50 " + estimate(r.took.p50_us) + ", p99 " + estimate(r.took.p99_us)]).concat(inTurn(figures, "read-budget"));
   facts(c.rest, list.length ? list : [["idle", ""]]);
 }
 

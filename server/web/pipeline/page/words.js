@@ -62,9 +62,12 @@ function bytes(n) {
   return Math.round(n) + " B";
 }
 
+// estimate formats a percentile, which is accurate only to a factor of two.
+function estimate(us) { return us < 1 ? duration(us) : "~" + duration(Number(us.toPrecision(2))); }
+
 // pair is the median and the 99th percentile.
 function pair(spread) {
-  return spread.n === 0 ? "–" : duration(spread.p50_us) + " · " + duration(spread.p99_us);
+  return spread.n === 0 ? "–" : estimate(spread.p50_us) + " · " + estimate(spread.p99_us);
 }
 
 // make is a new element: attributes are text, "class" among them; children are elements or text.

@@ -1,0 +1,31 @@
+package daemon
+
+import (
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/internal/condition"
+	"sluice/runtime"
+	"sluice/server/internal/daemon/crashes"
+	"sluice/server/internal/findings"
+)
+
+func (d *Daemon) recordStart() {
+	starts, err := crashes.Start(d.cfg.DataDir, time.Now())
+	if err != nil {
+		d.log.Warn("cannot record the start, so a crash loop may go unreported", zap.Error(err))
+	}
+	d.conditions.Probe("crashes", func() []condition.Condition { return findings.Crashes(starts, time.Now()) })
+}
+
+// recordStop takes the error with which the member has ended. A failure counts as a crash.
+func (d *Daemon) recordStop(failure error) {
+	if failure != nil && !errors.Is(failure, runtime.ErrRestart) && !errors.Is(failure, runtime.ErrRemoved) {
+		return
+	}
+	if err := crashes.Stop(d.cfg.DataDir); err != nil {
+		d.log.Warn("cannot record the orderly stop, so it will count as a crash", zap.Error(err))
+	}
+}

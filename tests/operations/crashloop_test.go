@@ -1,0 +1,74 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/internal/condition"
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
+	"sluice/runtime/longtest"
+)
+
+func TestCrashesOfAllMembersAreReportedUntilAnOrderlyRestart(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := testkit.StartCluster(t, testkit.Spec{Size: 3})
+	awaitLoops := func(want int) {
+		t.Helper()
+		wait.Until(t, func(context.Context) error {
+			s := clusterStatus(t, c.Members[0])
+			got := findingsOfKinds(s, condition.Restarts)
+			if s.Calls == nil || strings.Count(s.Calls.Text, " started ") != 3 || strings.Count(got, "after a crash") != want {
+				return fmt.Errorf("want 3 starts and %d crash loops, got %v and %q", want, s.Calls, got)
+			}
+			return nil
+		})
+	}
+	for _, loops := range []int{0, 0, 3} {
+		for _, d := range c.Members {
+			d.Kill()
+		}
+		check(t, c.Start(t.Context()))
+		awaitLoops(loops)
+	}
+	check(t, c.Members[1].Stop())
+	testkit.Start(t, c.Members[1])
+	awaitLoops(2)
+}
+
+func TestRollingRestartsAndTransfersAreQuietButLostLeadersAreNot(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	release := process.NeedLatestRelease(t)
+	c := testkit.StartCluster(t, testkit.Spec{Programs: []string{release, release, release}})
+	wantQuiet := func(d *process.Daemon) {
+		t.Helper()
+		if got := findingsOfKinds(clusterStatus(t, d), condition.Restarts, condition.Elections); got != "" {
+			t.Fatal(got)
+		}
+	}
+	for range 4 { // the first round is an upgrade
+		for _, d := range c.Members {
+			makeLeader(t, "", c, d)
+			check(t, d.Stop())
+			startAs(t, d, testkit.Sluice(t))
+			wantQuiet(d)
+		}
+	}
+	witness, frozen := c.Members[0], c.Members[1]
+	for range 3 {
+		makeLeader(t, "", c, frozen)
+		check(t, frozen.Signal(syscall.SIGSTOP))
+		wait.Until(t, func(ctx context.Context) error { return errOf(witness.Etcdctl(ctx, "", "put", "k", "v")) })
+		check(t, frozen.Signal(syscall.SIGCONT))
+		check(t, c.Await(t.Context()))
+	}
+	wait.For(t, "the finding about elections", func() bool {
+		return strings.Contains(findingsOfKinds(clusterStatus(t, witness), condition.Elections), "3 times")
+	})
+}
