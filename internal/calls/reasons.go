@@ -6,7 +6,7 @@ import "strings"
 // quote a client.
 type Reason string
 
-// The reasons that are known without an error's text.
+// The reasons that other packages name. errorTexts has further ones.
 const (
 	NoCertificate        Reason = "no client certificate"
 	BadCertificate       Reason = "client certificate not accepted"
@@ -15,6 +15,7 @@ const (
 	Handshake            Reason = "TLS handshake failed"
 	Host                 Reason = "host or origin not allowed"
 	CertificateOnGateway Reason = "certificate with a common name on the JSON API"
+	WrongPassword        Reason = "wrong user name or password"
 	Malformed            Reason = "malformed request"
 	UnknownMethod        Reason = "unknown method"
 	TooLarge             Reason = "request too large"
@@ -31,7 +32,7 @@ var errorTexts = []struct {
 	prefixes []string
 }{
 	{"permission denied", []string{"permission denied"}},
-	{"wrong user name or password", []string{"authentication failed", "auth: authentication failed"}},
+	{WrongPassword, []string{"authentication failed", "auth: authentication failed"}},
 	{"not logged in", []string{"user name is empty"}},
 	{"token invalid or expired", []string{"invalid auth token", "revision of auth store is old"}},
 	{"login while authentication is off", []string{"authentication is not enabled"}},

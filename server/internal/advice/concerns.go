@@ -30,19 +30,30 @@ func (c *cluster) withRejections(d *diagnosis) *diagnosis {
 	}
 	clause := fmt.Sprintf("%.0f of %.0f attempts were rejected (mostly: %s)",
 		rejected.Count, max(calls.Attempts(c.record), rejected.Count), rejected.Name)
-	if !d.foundNoLimit() {
+	if !d.foundNoLimit() && !c.spendsCPUOn(rejected, d) {
 		d.cure = strings.TrimSpace(d.cure + " Also, " + clause + ".")
 		return d
 	}
 	r := &diagnosis{
-		kind: d.kind, concern: Rejections, fact: stating("%s", clause),
+		kind: Clients, concern: Rejections, fact: stating("%s", clause),
 		cure: "No call is slow. The clients' errors have the details.",
 	}
 	r.setAge(rejected.Age, 0)
-	if d.concern != "" {
-		r.note("%s", d.write().Summary)
+	if d.concern != "" || !d.foundNoLimit() {
+		r.note("%s", d.write().Headline)
 	}
 	return r
+}
+
+// spendsCPUOn reports whether d only describes the CPU time that rejected attempts take. More cores would not help.
+func (c *cluster) spendsCPUOn(rejected calls.Group, d *diagnosis) bool {
+	if d.kind != CPU || c.resource() != CPU || c.record.Troubled() {
+		return false
+	}
+	if c.useOf(c.suspects[0]) == hashing {
+		return rejected.Name == string(calls.WrongPassword)
+	}
+	return c.isOwnLoad(c.suspects[0])
 }
 
 // unfeltDisk reports a voter whose syncs take much longer than the writes do.

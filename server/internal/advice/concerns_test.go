@@ -29,6 +29,7 @@ func TestTroubleThatMakesNoCallSlowIsNamed(t *testing.T) {
 		{"fewer are no concern", []change{rejects(99, 0)}, "clients", "Advice: Nothing is slow."},
 		{"but are counted", []change{rejects(99, 0)}, "clients", "99 were rejected (mostly: permission denied"},
 		{"rejections beside a cause", []change{slowDisks, rejects(100, 0)}, "disk", "Also, 100 of 1000"},
+		{"rejections on busy CPUs", []change{starve, rejects(900, 0)}, "clients", "!Add cores"},
 		{"one slow disk", []change{oneSlowDisk}, "clients", "m3 takes 300 ms for a sync. " + findings.DiskRisk},
 		{"a learner's", []change{oneSlowDisk, func(m []Member) { m[2].Learner = true }}, "clients", "!another member"},
 		{"contention", []change{conflicts(500)}, "unknown", "Not sure: 50% of the writes"},
