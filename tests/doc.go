@@ -48,4 +48,14 @@
 //	go test ./tests/observe -jaeger -puts 100000
 //	go test ./tests/damage -v -full -timeout 2h  # prints how much damage is refused or goes undetected
 //	go test ./stages/wire -run '^$' -fuzz '^FuzzRequest$' -fuzztime 3m  # git grep '^func Fuzz' lists the fuzzers
+//
+// # Tests that never fail by chance
+//
+//   - Wait with internal/testkit/wait, whose one limit only a hang reaches. Never assert speed by the wall clock. The
+//     outage comparison and the tests of slow-request verdicts depend on real time, so they repeat a disturbed run.
+//   - A member's log is asynchronous. Use testkit.AwaitLog for a line, and testkit.WholeLog for its absence. The flag
+//     -slow-log finds tests that read too early.
+//   - Virtual time fixes neither the order of goroutines nor Raft's random timeouts. Assert terms and bounds that depend
+//     on them on a seeded core or in the simulator.
+//   - Run each new test with ".ci/run stress -run NAME PACKAGE", which uses 1, 2 and 16 processors.
 package tests

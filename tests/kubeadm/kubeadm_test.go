@@ -179,6 +179,7 @@ func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 	shell(nodes[0], crictl+"touch running\n"+block("Sluice's commands"))
 	changePod(nodes[1], p, block("Later changes"), shell)
 	tr.awaitProgress()
+	wantQuietStatus(t, nodes[0], p)
 
 	shell(nodes[0], `until etcdctl endpoint status -w json | grep -q '"storageVersion":"3.7'; do sleep 1; done`)
 	follow(nodes[0], "Lower the cluster version")
@@ -204,5 +205,17 @@ func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 	r.replace()
 	for heading := range unused {
 		t.Errorf("the block under %q was not used", heading)
+	}
+}
+
+// wantQuietStatus checks that the API server, the probes and the rolling changes do not look like an outage.
+func wantQuietStatus(t *testing.T, n *node, p programs) {
+	t.Helper()
+	script := n.local.Replace("sluice status --data-dir /var/lib/etcd || true") // a busy machine is truly slow
+	out := n.run([]string{"PATH=" + p.path}, "sh", "-ec", script)
+	t.Log(out)
+	outage := regexp.MustCompile(`keeps-restarting|keeps-changing|cannot-connect|attempts`)
+	if !strings.Contains(out, "UPTIME") || outage.MatchString(out) {
+		t.Error("the status reports an outage")
 	}
 }

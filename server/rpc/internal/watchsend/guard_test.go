@@ -23,6 +23,7 @@ func (onlyRoot) CheckRange(who auth.Identity, _, _ []byte) error {
 
 // The etcd client discards the fragments that it has collected when any cancellation arrives.
 func TestCancellationWaitsForAnotherWatchersLastFragment(t *testing.T) {
+	const denied = "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
 	table := onlyRoot{}
 	const permitted, revoked = 1, 2
 	g := &guard{table: table, watchers: map[int64]*grant{
