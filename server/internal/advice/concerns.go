@@ -22,7 +22,8 @@ const (
 // AllClear reports whether the advice has found nothing in the load.
 func AllClear(a Advice) bool { return a.foundNoLimit() && a.Concern == "" }
 
-// withRejections makes many rejections the answer, or adds them to one that names a cause.
+// withRejections makes many rejections the answer, or adds them to one that names a cause. A cause that has delayed
+// only a few calls, such as one login, becomes evidence. A restart does not, because it can explain the rejections.
 func (c *cluster) withRejections(d *diagnosis) *diagnosis {
 	rejected, many := calls.ManyRejected(c.record)
 	if !many {
@@ -30,13 +31,16 @@ func (c *cluster) withRejections(d *diagnosis) *diagnosis {
 	}
 	clause := fmt.Sprintf("%.0f of %.0f attempts were rejected (mostly: %s)",
 		rejected.Count, max(calls.Attempts(c.record), rejected.Count), rejected.Name)
-	if !d.foundNoLimit() && !c.spendsCPUOn(rejected, d) {
+	minor := d.foundNoLimit() || d.rare && !d.restart || c.spendsCPUOn(rejected, d)
+	if !minor {
 		d.cure = strings.TrimSpace(d.cure + " Also, " + clause + ".")
 		return d
 	}
 	r := &diagnosis{
-		kind: Clients, concern: Rejections, fact: stating("%s", clause),
-		cure: "No call is slow. The clients' errors have the details.",
+		kind: Clients, concern: Rejections, fact: stating("%s", clause), cure: "The clients' errors have the details.",
+	}
+	if !d.rare {
+		r.cure = "No call is slow. " + r.cure
 	}
 	r.setAge(rejected.Age, 0)
 	if d.concern != "" || !d.foundNoLimit() {

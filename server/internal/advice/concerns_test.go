@@ -59,3 +59,30 @@ func TestEveryKindOfWarningComesBeforeAnAllClear(t *testing.T) {
 		}
 	}
 }
+
+func TestManyRejectionsComeBeforeAFewSlowCalls(t *testing.T) {
+	rejects := func(n float64) change {
+		return func(m []Member) {
+			m[1].Calls = &calls.Record{Seconds: 60, Count: 1000, Reasons: []calls.Group{
+				{Label: calls.Label{Outcome: calls.Rejected, Name: "permission denied"}, Count: n},
+			}}
+		}
+	}
+	oneSlowCall := func(verdict, where string) change {
+		return func(m []Member) {
+			m[0].Calls = &calls.Record{Seconds: 60, Count: 1, Groups: []calls.Group{
+				{Label: calls.Label{Outcome: calls.Slow}, Count: 1, Seconds: 0.2, Age: 30},
+				{Label: calls.Label{Outcome: calls.Judged, Name: verdict, Where: where}, Count: 1, Seconds: 0.2, Age: 30},
+			}}
+		}
+	}
+	login := []change{light, oneSlowCall("password", "m1"), rejects(1000)}
+	restart := []change{light, oneSlowCall("network", "m3"), rejects(1000), func(m []Member) { m[2].Restarted = 31 }}
+	checkReasons(t, []adviceCase{
+		{"a slow login", login, "clients", "Advice: 1000 of 1001 attempts were rejected"},
+		{"is still named", login, "clients", "For a few calls only, password hashing"},
+		{"and not denied", login, "clients", "!No call is slow"},
+		{"few rejections", []change{light, oneSlowCall("password", "m1"), rejects(50)}, "cpu", "Advice: For a few calls"},
+		{"a restart can explain both", restart, "pause", "m3 started 31 s ago"},
+	})
+}
