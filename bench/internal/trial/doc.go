@@ -4,7 +4,8 @@
 // About half of the situations are generated faults, with up to two causes. The load is a common workload, or two
 // methods drawn from the gRPC service descriptors. A cause lasts, comes and goes, or has ended five seconds ago.
 // Maintenance calls and membership changes are sent one at a time. The others are the incidents of incidents.go:
-// elections, outages, slow clients and harmless events. Their right answers are model-labelled.
+// elections, outages, restarts, slow or rejected clients, and harmless events.
+// Their right answers are model-labelled.
 //
 // The tools are asked at a random moment while the load runs. The members have their default --trace-slow, and their
 // window includes the setup and up to two seconds without the cause.
@@ -33,6 +34,10 @@
 // 50 ms.
 //
 // An answer is silent if it is OK, idle or clients, with no word about a call that failed or took over 250 ms.
+//
+// The clients' own counts are the reference for errors of any kind, also in a trial that is not scored. If a tenth of
+// their attempts end in one, the status must give at least half of their number. It may instead say that it cannot count
+// the calls to one of their members, which is unreachable, runs etcd or has restarted. A single miss fails the run.
 //
 // All faults are simulated on one machine. The data is in memory, and a slow disk is a delay of every sync. The
 // background job is a real defragmentation, on a simulated volume with a limited bandwidth. A trial is discarded,

@@ -30,7 +30,7 @@ type incident struct {
 
 const bigDelete fault = "delete of 300,000 keys"
 
-var incidents = slices.Concat(elections, outages, resources, clientFaults, harmless)
+var incidents = slices.Concat(elections, outages, resources, clientFaults, harmless, rejections, restarts)
 
 func (i *incident) newPlan(rng *rand.Rand) plan {
 	p := plan{
@@ -202,6 +202,9 @@ var harmless = []incident{
 		}},
 	{name: "healthy with locks, watches and a backup", prepare: writeList, begin: lockAndBackUp,
 		draw: func(p *plan, _ *rand.Rand) { p.workload, p.right = "watches", []trials.Cause{healthy} }},
+	{name: "healthy with port probes", configure: listenWithTLS, begin: probePorts, draw: func(p *plan, rng *rand.Rand) {
+		p.target, p.right = rng.IntN(p.members), []trials.Cause{healthy}
+	}},
 	{name: "leadership is transferred", begin: transferLeadership, draw: func(p *plan, rng *rand.Rand) {
 		p.target, p.right = p.other(rng, p.leader), []trials.Cause{healthy, anywhere(cause.Leader)}
 	}},

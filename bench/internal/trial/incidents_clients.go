@@ -120,16 +120,19 @@ func openConnections(ctx context.Context, f *injection) error {
 }
 
 func shakeHands(ctx context.Context, f *injection) error {
-	selfSigned := grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}))
-	f.loop(ctx, 8, 0, func(int) error {
-		conn, err := grpc.NewClient(f.tlsAddress, selfSigned)
-		if err != nil {
-			return err
-		}
-		_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte(prefix)})
-		return errors.Join(err, conn.Close())
-	})
+	selfSigned := credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})
+	f.loop(ctx, 8, 0, func(int) error { return f.connectAndGet(ctx, selfSigned) })
 	return nil
+}
+
+// connectAndGet makes one call over a new connection to the additional listener.
+func (f *injection) connectAndGet(ctx context.Context, security credentials.TransportCredentials) error {
+	conn, err := grpc.NewClient(f.tlsAddress, grpc.WithTransportCredentials(security))
+	if err != nil {
+		return err
+	}
+	_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte(prefix)})
+	return errors.Join(err, conn.Close())
 }
 
 // contendForKey makes clients update one key, each until its comparison succeeds.

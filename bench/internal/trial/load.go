@@ -37,13 +37,15 @@ type experience struct {
 	rate   float64 // successful requests per second
 	failed float64 // as a share of the clients' time
 
-	failures      int
+	attempts      int
+	errors        int           // of any kind
+	failures      int           // the errors that are not the client's own mistake
 	longest, slow time.Duration // slow is the total of the calls above slowAbove
 }
 
 func (e experience) String() string {
-	return fmt.Sprintf("%.0f/s at %v (up to %v, %d failed)",
-		e.rate, e.mean.Round(100*time.Microsecond), e.longest.Round(time.Millisecond), e.failures)
+	return fmt.Sprintf("%.0f/s at %v (up to %v, %d failed, %d rejected)",
+		e.rate, e.mean.Round(100*time.Microsecond), e.longest.Round(time.Millisecond), e.failures, e.errors-e.failures)
 }
 
 // put writes the present time, from which a watcher can tell its lag.
@@ -152,9 +154,9 @@ type journal struct {
 }
 
 type finishedCall struct {
-	ended  time.Time
-	took   time.Duration
-	failed bool
+	ended         time.Time
+	took          time.Duration
+	erred, failed bool
 }
 
 // time records a call, and backs off if it has failed. An error that is the client's own mistake is a response too.
@@ -168,7 +170,7 @@ func (j *journal) time(ctx context.Context, call func() error) {
 	failed := code == codes.ResourceExhausted || code == codes.Unavailable || code == codes.DeadlineExceeded ||
 		errors.Is(err, context.DeadlineExceeded) || err != nil && strings.Contains(err.Error(), "too many requests")
 	j.mu.Lock()
-	j.calls = append(j.calls, finishedCall{time.Now(), time.Since(sent), failed})
+	j.calls = append(j.calls, finishedCall{time.Now(), time.Since(sent), err != nil, failed})
 	j.mu.Unlock()
 	if failed {
 		_ = probe.Sleep(ctx, backoff) // the caller notices a cancellation
@@ -185,7 +187,10 @@ func (j *journal) between(from time.Time, duration time.Duration) (e experience)
 		if at := c.ended.Sub(from); at < 0 || at > duration {
 			continue
 		}
-		e.longest = max(e.longest, c.took)
+		e.attempts, e.longest = e.attempts+1, max(e.longest, c.took)
+		if c.erred {
+			e.errors++
+		}
 		if c.took > slowAbove {
 			e.slow += c.took
 		}

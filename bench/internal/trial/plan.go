@@ -101,10 +101,14 @@ var Cycle = 2*len(faults) + len(incidents)
 // newPlan draws a trial.
 func newPlan(seed uint64) plan {
 	rng, turn := rand.New(rand.NewPCG(seed, 1)), int(seed%uint64(Cycle))
-	if turn%2 == 1 && turn/2 < len(incidents) {
+	pairs := 2 * len(faults) // of a fault and an incident; the remaining incidents follow them
+	switch {
+	case turn >= 2*pairs:
+		return incidents[turn-pairs].newPlan(rng)
+	case turn%2 == 1:
 		return incidents[turn/2].newPlan(rng)
 	}
-	return newFaultPlan(rng, faults[(turn-min(turn/2, len(incidents)))%len(faults)])
+	return newFaultPlan(rng, faults[turn/2%len(faults)])
 }
 
 func newFaultPlan(rng *rand.Rand, f fault) plan {

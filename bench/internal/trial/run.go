@@ -29,6 +29,7 @@ func Run(ctx context.Context, cfg Config) error {
 	counts := map[string]map[score]int{byAdvice: {}, byStatus: {}, byVerdicts: {}, byPath: {}}
 	scored, silent := map[string]int{}, map[string]int{}
 	shares := map[string][]float64{}
+	withErrors, hidden := 0, 0
 	for seed := cfg.Seed; scored[byAdvice] < cfg.Trials; seed += cfg.Step {
 		p := newPlan(seed)
 		o, err := p.try(ctx, cfg)
@@ -40,6 +41,12 @@ func Run(ctx context.Context, cfg Config) error {
 			if err := trials.Append(cfg.Record, *o.recorded); err != nil {
 				return err
 			}
+		}
+		if !o.disturbed && o.sampled.hasManyErrors() {
+			withErrors++
+		}
+		if o.hidesErrors {
+			hidden++
 		}
 		for _, tool := range o.silent {
 			silent[tool]++
@@ -71,6 +78,11 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		table += fmt.Sprintf("Request by request, %.0f%% of an average trial's slow time is right in the %s.\n",
 			100*sum/float64(max(len(shares[tool]), 1)), tool)
+	}
+	table += fmt.Sprintf("In %d trials, at least a tenth of the attempts ended in an error. The status hid that in %d.\n",
+		withErrors, hidden)
+	if hidden > 0 {
+		missed = append(missed, "the status's count of errors")
 	}
 	if _, err := io.WriteString(cfg.Out, table); err != nil || missed == nil {
 		return err
@@ -106,6 +118,10 @@ func (o outcome) text(verbose bool) string {
 		default:
 			details += fmt.Sprintf("  %s: %v\n", tool, o.votes[tool])
 		}
+	}
+	if o.hidesErrors {
+		line += fmt.Sprintf("; status HIDES %d errors in %d attempts", o.sampled.errors, o.sampled.attempts)
+		details += o.status
 	}
 	return line + "\n" + details
 }

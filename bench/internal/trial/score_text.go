@@ -22,9 +22,9 @@ var (
 
 // keywords gives the cause that a sentence names. The first match counts.
 var keywords = []struct{ pattern, cause string }{
-	{"leader changed|had no leader|for a leader|lost contact", cause.Leader},
+	{"attempts were rejected", "clients"}, {"leader changed|had no leader|for a leader|lost contact", cause.Leader},
 	{"runs? etcd", silentMember}, {"background job", cause.Job}, {"flood", cause.Flood}, {"[Ww]atcher", cause.Watchers},
-	{"disk|fsync", cause.Disk}, {"network", cause.Network}, {"pause", cause.Pause},
+	{"disk|fsync", cause.Disk}, {"network", cause.Network}, {"pause|during a restart", cause.Pause},
 	{"CPU|[Ee]xpensive|[Pp]assword|expired lease", cause.CPU}, {"bottleneck|rejects|memory limit", cause.Setting},
 }
 
@@ -37,6 +37,7 @@ var findingWords = map[condition.Kind]*regexp.Regexp{
 	condition.Alarm:       regexp.MustCompile("NOSPACE"),
 	condition.Connections: regexp.MustCompile("accepts no more client connections"),
 	condition.Slow:        regexp.MustCompile("persist on"),
+	condition.Restarts:    regexp.MustCompile("has restarted after a crash"),
 }
 
 // namesFinding reports whether the text of a finding is a right answer.

@@ -21,6 +21,8 @@ const (
 	warmUp, finishedAfter, curedFor = 200 * time.Millisecond, 2 * time.Second, 800 * time.Millisecond
 	// stallMin is the duration of a call about which no tool may be silent.
 	stallMin = 250 * time.Millisecond
+	// recordDelay is how long a call can take to appear in a member's record, which is read once a second.
+	recordDelay = 1200 * time.Millisecond
 	// stolenPercentMax is the CPU time that a hypervisor may take. More is a second cause, which the plan does not know.
 	stolenPercentMax = 5
 	// The members usually export all parts of a trace within exportDelay. A part that waits for a database commit
@@ -43,12 +45,14 @@ var tools = []string{byAdvice, byStatus, byVerdicts, byPath}
 // outcome is the result of one trial. It has no score for a tool where the clients have felt nothing.
 type outcome struct {
 	before, during, cured experience
-	since                 time.Time // when the fault began
-	disturbed             bool      // by the hypervisor
+	sampled               experience // the part of during that the members have had time to add to their records
+	since                 time.Time  // when the fault began
+	disturbed             bool       // by the hypervisor
 	advice                tune.Advice
 	votes                 map[string]votes
 	status                string
 	silent                []string // the tools that were
+	hidesErrors           bool     // the status does
 	scores                map[string]score
 	causes                []trials.Cause // the right answers
 	recorded              *trials.Trial  // if the trials are recorded
@@ -92,7 +96,10 @@ func (p plan) try(ctx context.Context, cfg Config) (o outcome, err error) {
 	slower := 2*o.during.mean >= 3*o.before.mean && (p.saturating || o.during.mean >= o.before.mean+5*time.Millisecond)
 	felt := slower || o.wasSlow() || o.hasFailed() || fault.lag.Load() >= int64(200*time.Millisecond)
 	if !felt && !p.alwaysScored() {
-		return o, nil
+		if o.sampled.hasManyErrors() {
+			err = c.askStatus(ctx, &o)
+		}
+		return o, err
 	}
 	if cfg.Record != "" {
 		o.recorded = &trials.Trial{Plan: p.String()}
@@ -115,17 +122,21 @@ func (f *injection) measure(ctx context.Context, o *outcome) error {
 	}
 	o.since = time.Now()
 	o.before = f.journal.between(o.since.Add(-f.quiet), f.quiet)
-	ticks, lasts, acting := procfs.ReadTicks(), f.askAfter, ctx
+	ticks, acting := procfs.ReadTicks(), ctx
 	if f.course == finished {
 		var cancel context.CancelFunc
-		lasts = finishedAfter
-		acting, cancel = context.WithTimeout(ctx, lasts)
+		acting, cancel = context.WithTimeout(ctx, finishedAfter)
 		defer cancel()
 	}
 	if err := f.begin(acting); err != nil {
 		return err
 	}
 	err := probe.Sleep(ctx, f.askAfter)
+	lasts := time.Since(o.since)
+	o.sampled = f.journal.between(o.since, lasts-recordDelay)
+	if f.course == finished {
+		lasts = finishedAfter
+	}
 	o.during = f.journal.between(o.since, lasts)
 	o.disturbed = procfs.ReadTicks().StolenPercentSince(ticks) > stolenPercentMax
 	return err
@@ -169,11 +180,9 @@ func (c *cluster) diagnose(ctx context.Context, o *outcome) error {
 			return err
 		}
 	}
-	out, err = c.shell(ctx, "sluice status --data-dir "+text.Quote(c.Members[c.asked].Dir)+" || [ $? = 1 ]")
-	if err != nil {
+	if err := c.askStatus(ctx, o); err != nil {
 		return err
 	}
-	o.status = conclusions.FindString(string(out))
 	o.scores = map[string]score{byAdvice: scoreAdvice(o.causes, o.advice)}
 	if c.alwaysScored() || o.wasSlow() || o.hasFailed() {
 		o.scores[byStatus] = c.scoreStatus(o.causes, o.status)
@@ -189,6 +198,13 @@ func (c *cluster) diagnose(ctx context.Context, o *outcome) error {
 		o.scores[tool] = c.score(tool, o.causes, v.winner(50*time.Millisecond))
 	}
 	return nil
+}
+
+func (c *cluster) askStatus(ctx context.Context, o *outcome) error {
+	out, err := c.shell(ctx, "sluice status --data-dir "+text.Quote(c.Members[c.asked].Dir)+" || [ $? = 1 ]")
+	o.status = conclusions.FindString(string(out))
+	o.hidesErrors = c.hidesErrors(o.status, o.sampled)
+	return err
 }
 
 func (c *cluster) collectVotes(o *outcome) error {

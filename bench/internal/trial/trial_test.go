@@ -80,6 +80,23 @@ func TestGeneratorDrawsEveryMethod(t *testing.T) {
 	}
 }
 
+func TestOneCycleOfSeedsDrawsEverySituation(t *testing.T) {
+	drawn := map[fault]int{}
+	for seed := range uint64(Cycle) {
+		drawn[newPlan(seed).fault]++
+	}
+	for _, i := range incidents {
+		if drawn[i.name] != 1 {
+			t.Errorf("%q is drawn %d times, want once", i.name, drawn[i.name])
+		}
+	}
+	for _, f := range faults {
+		if drawn[f] < 2 {
+			t.Errorf("%q is drawn %d times, want at least twice", f, drawn[f])
+		}
+	}
+}
+
 func TestAllClearBesideAStallIsWrongAndSilent(t *testing.T) {
 	p := plan{fault: pauses, members: 1}
 	for status, want := range map[string]score{
