@@ -124,7 +124,10 @@ func TestManualListsEverySpanAndVerdict(t *testing.T) {
 			found++
 			kind, name := match[1], match[2]
 			if kind != "span" && (kind != "part" || cause.Of(name) != cause.Unknown) {
-				row := "(?m)^\\|[^|]*\\| `" + cause.Of(name) + "` \\|[^|]*`" + name + "`|as `" + name + "`"
+				row := "(?m)^\\| `" + cause.Of(name) + "` \\|[^|]*`" + name + "`|as `" + name + "`"
+				if cause.Of(name) == name {
+					row += "|`" + name + "`.* are both verdicts and causes"
+				}
 				if !regexp.MustCompile(row).MatchString(read("../docs/slow.md")) {
 					t.Errorf("docs/slow.md does not list the verdict %q with the cause %q", name, cause.Of(name))
 				}
