@@ -59,6 +59,7 @@ func machineCode(t testing.TB, image []byte, name string) []byte {
 	function := table.LookupFunc(name)
 	if function == nil {
 		t.Fatalf("the program has no function %s", name)
+		return nil
 	}
 	return image[text.Offset:][function.Entry-text.Addr : function.End-text.Addr]
 }

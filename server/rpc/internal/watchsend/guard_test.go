@@ -46,7 +46,8 @@ func TestCancellationWaitsForAnotherWatchersLastFragment(t *testing.T) {
 	got := send(part)
 	g.table = nil // the table changes
 	got = slices.Concat(got, send(part), send(last), send(responseHead{id: revoked}, last))
-	if want := []responseHead{part, part, last, {id: revoked, canceled: true}, last}; !slices.Equal(got, want) {
+	want := []responseHead{part, part, last, {id: revoked, canceled: true, reason: denied}, last}
+	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
