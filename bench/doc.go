@@ -99,7 +99,7 @@
 //
 // # Interrupts
 //
-// After SIGINT or SIGTERM, a command with --endpoints restores the settings and removes its keys. Further signals do
-// not stop that. If the cluster does not respond, it gives up after about twice --command-timeout, and prints what it
-// could not clean up.
+// After SIGINT or SIGTERM, a command prints its totals so far. With --endpoints, it restores the settings and removes
+// its keys. Further signals do not stop that. If the cluster does not respond, it gives up within five seconds, and
+// prints the command that removes the keys. Only a sweep waits longer, because it must restore the settings.
 package main

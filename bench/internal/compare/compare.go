@@ -59,6 +59,9 @@ func runCompare(ctx context.Context, o compareOptions) (err error) {
 		compareOptions: o, results: describe(o), out: term.NewWriter(o.Stdout), progress: term.NewProgress(o.Stderr),
 	}
 	defer c.progress.Clear()
+	if err := saved.CheckWritable(o.save, o.report); err != nil {
+		return err
+	}
 	before, err := load(o.against)
 	if err != nil {
 		return err

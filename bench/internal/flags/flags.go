@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
 	"sluice/internal/help"
@@ -87,6 +88,12 @@ func (s *Set) RTT(d *time.Duration) {
 			}
 			return nil
 		})
+}
+
+// SlowDisk adds the flag that slows the members' syncs.
+func (s *Set) SlowDisk(disk *members.SlowDisk) {
+	s.Func("slow-disk", "add this `delay` to the syncs of all members, such as 5ms, or of one, such as m1=300ms. Needs "+
+		"Linux 5.19", disk.Set)
 }
 
 // CheckRTT rejects a round trip for a cluster that has no links.

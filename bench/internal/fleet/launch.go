@@ -35,6 +35,8 @@ type Launch struct {
 	RTT         time.Duration // between the members
 	Volumes     Volumes       // nil for the disk of Parent
 	OwnBackups  bool          // the program has --backup-dir
+
+	SlowDisk members.SlowDisk
 }
 
 // Volumes are modelled volumes, one for each member.
@@ -104,7 +106,7 @@ func (o Options) quota(nodes int) int64 {
 func (r *Runner) start(ctx context.Context) error {
 	l := r.launch
 	c, err := members.New(members.Config{
-		Program: l.Program, Count: l.Count, Flags: l.Flags, Parent: l.Parent, RTT: l.RTT,
+		Program: l.Program, Count: l.Count, Flags: l.Flags, Parent: l.Parent, RTT: l.RTT, SlowDisk: l.SlowDisk,
 	})
 	if err != nil {
 		return err

@@ -100,7 +100,7 @@ func raise(v *atomic.Int64, to int64) {
 // request returns the context of one write. An interrupt does not cancel it: a write that the client abandons could be
 // applied after the cleanup.
 func (s *store) request(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), s.session.Timeout)
+	return s.session.Request(ctx)
 }
 
 // compact removes the history up to revision, and returns when the member has deleted it.

@@ -68,7 +68,7 @@ func prepareAPIServer(ctx context.Context, j *Job) error {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		call, cancel := j.session.request(ctx)
+		call, cancel := j.session.Request(ctx)
 		err := a.create(call, g)
 		cancel()
 		if err != nil {

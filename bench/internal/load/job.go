@@ -178,7 +178,7 @@ func (j *Job) await(n int64) (due time.Time, inTime bool) {
 }
 
 func (j *Job) step(c *clientv3.Client, g *rand.Rand, due time.Time) {
-	call, cancel := j.session.request(j.running)
+	call, cancel := j.session.Request(j.running)
 	defer cancel()
 	switch err := j.operate(call, c, g, due); {
 	case errors.Is(err, context.DeadlineExceeded):

@@ -72,7 +72,7 @@ func update(
 // lease grants a lease and renews it until ctx ends. Session.Clean revokes it.
 func (j *Job) lease(ctx context.Context) (clientv3.LeaseID, error) {
 	s := j.session
-	call, cancel := s.request(ctx)
+	call, cancel := s.Request(ctx)
 	defer cancel()
 	granted, err := s.Cluster.Grant(call, leaseSeconds)
 	if err != nil {

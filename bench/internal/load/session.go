@@ -43,16 +43,13 @@ type Session struct {
 	// CompactEvery is how often the apiserver workload compacts. It must be 0, for never, on a user's cluster.
 	CompactEvery time.Duration
 
+	// Interrupt, if set, ends when the user interrupts the command. Requests then have little time left.
+	Interrupt context.Context
+
 	written bool
 	leases  []clientv3.LeaseID
 	// revisions holds the last known mod revision of each key in the filled collections.
 	revisions map[string][]atomic.Int64
-}
-
-// request returns the context of one request. An interrupt does not cancel it: a write that the client abandons
-// could be applied after the cleanup.
-func (s *Session) request(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 }
 
 func (s *Session) namespace(collection string, n int) string {
@@ -85,7 +82,7 @@ func (s *Session) fill(ctx context.Context, collection string, spec Spec) error 
 		for n := first; n < min(first+batch, spec.Keys); n++ {
 			ops = append(ops, clientv3.OpPut(s.key(collection, n), value))
 		}
-		call, cancel := s.request(ctx)
+		call, cancel := s.Request(ctx)
 		resp, err := s.Cluster.Txn(call).Then(ops...).Commit()
 		cancel()
 		if batch > 1 && (errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)) {
@@ -118,23 +115,35 @@ func (s *Session) Clean(ctx context.Context) error {
 	if !s.written {
 		return nil
 	}
-	for progress := time.Now(); ; {
-		done, err := s.cleanStep(ctx)
-		switch {
-		case done:
+	for {
+		done, err := s.retryCleanStep(ctx)
+		if err != nil {
+			return fmt.Errorf("remove the benchmark's keys: %w\n%s", err, s.Removal())
+		}
+		if done {
 			return nil
-		case err == nil:
-			progress = time.Now()
-		case time.Since(progress) > cleanupPatience || errors.Is(err, rpctypes.ErrPermissionDenied):
-			return fmt.Errorf("remove the benchmark's keys: %w\n%s", err, s.removal())
-		default:
-			time.Sleep(200 * time.Millisecond)
 		}
 	}
 }
 
-// removal tells the user how to delete the session's keys.
-func (s *Session) removal() string {
+// retryCleanStep repeats cleanStep until it succeeds, or the cluster has been unavailable for too long.
+func (s *Session) retryCleanStep(ctx context.Context) (done bool, err error) {
+	patient, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	defer s.afterGrace(giveUp)()
+	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		done, err = s.cleanStep(patient)
+		switch {
+		case err == nil, time.Since(began) > cleanupPatience, errors.Is(err, rpctypes.ErrPermissionDenied):
+			return done, err
+		case patient.Err() != nil:
+			return false, errors.New("the cluster does not respond")
+		}
+	}
+}
+
+// Removal tells the user how to delete the session's keys.
+func (s *Session) Removal() string {
 	// A line break would end the command early, and it would delete a shorter prefix.
 	if s.Etcdctl == nil || strings.ContainsFunc(s.Prefix, unicode.IsControl) {
 		return "They have the prefix " + strconv.Quote(s.Prefix)
@@ -147,7 +156,7 @@ func (s *Session) removal() string {
 // cleanStep deletes one page of keys or revokes one lease. It is done when a linearizable read finds no key and no
 // lease is left.
 func (s *Session) cleanStep(ctx context.Context) (done bool, err error) {
-	call, cancel := s.request(ctx)
+	call, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	page, err := s.Cluster.Get(call, s.Prefix,
 		clientv3.WithPrefix(), clientv3.WithKeysOnly(), clientv3.WithLimit(deleteKeysMax))

@@ -38,12 +38,13 @@ A new cluster gets random member IDs. For fixed ones, or for --force-new-cluster
 	`--sluice-flags=--initial-cluster-state=new.`
 
 type options struct {
-	members int
-	dir     string
-	port    int
-	jaeger  string // HOST:PORT
-	rtt     time.Duration
-	extra   []string
+	members  int
+	dir      string
+	port     int
+	jaeger   string // HOST:PORT
+	rtt      time.Duration
+	extra    []string
+	slowDisk members.SlowDisk
 }
 
 func parse(h host.Host, args []string) (options, error) {
@@ -56,6 +57,7 @@ func parse(h host.Host, args []string) (options, error) {
 	f.StringVar(&o.jaeger, "jaeger", "", "trace every request to the OTLP collector at `HOST:PORT`, such as "+
 		"127.0.0.1:4317. Port 4318 uses HTTP, others gRPC")
 	f.RTT(&o.rtt)
+	f.SlowDisk(&o.slowDisk)
 	extra := f.Member()
 	if err := f.Read(args, h.Stdout); err != nil {
 		return o, err
@@ -74,7 +76,8 @@ func parse(h host.Host, args []string) (options, error) {
 			return o, errors.New("16686 is the port of Jaeger's web page; --jaeger needs its OTLP port, usually 4317")
 		}
 	}
-	return o, errors.Join(members.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members))
+	return o, errors.Join(
+		members.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
 }
 
 func (o options) memberFlags(name string) []string {
@@ -119,6 +122,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	warning := o.collectorWarning(ctx)
 	c, err := members.New(members.Config{
 		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt, Env: o.memberEnv(),
+		SlowDisk: o.slowDisk,
 	})
 	if err != nil {
 		return err
@@ -167,6 +171,9 @@ func (o options) describe(w *term.Writer, c *members.Cluster, warning string) {
 	}
 	if o.rtt > 0 {
 		w.Linef("A round trip between members takes %v.", o.rtt)
+	}
+	if o.slowDisk.Delay > 0 {
+		w.Linef("With --slow-disk, %v.", &o.slowDisk)
 	}
 	if o.jaeger != "" {
 		w.Linef("Every request is traced to %s. Services in Jaeger: %s.", o.jaeger, strings.Join(services, ", "))

@@ -3,10 +3,13 @@ package measure
 import (
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"sluice/bench/internal/flags"
+	"sluice/bench/internal/load"
 	"sluice/bench/internal/term"
 )
 
@@ -37,5 +40,22 @@ func TestFlagsThatShapeALoadAreInItsDescription(t *testing.T) {
 		if got := describe("--" + name + " 3"); got == describe("") || got == describe("--"+name+" 5") {
 			t.Errorf("--%s does not change the description %q", name, got)
 		}
+	}
+}
+
+func TestComparisonNamesBothServersAndComesFirstInTheReport(t *testing.T) {
+	before := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 1, Server: "etcd 3.7.4"}}
+	now := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 2, Server: "sluice-1.2.3"}}
+	subject := &target{options: &options{workloads: load.Workloads()[:1]}}
+	if screen := now.screen(subject, before); !strings.Contains(screen, "etcd 3.7.4 (before) to sluice-1.2.3 (now)") {
+		t.Errorf("the screen does not name the servers:\n%s", screen)
+	}
+	path := filepath.Join(t.TempDir(), "report.html")
+	if err := now.page(subject, before).Store(path); err != nil {
+		t.Fatal(err)
+	}
+	report, err := os.ReadFile(path)
+	if top, _, _ := strings.Cut(string(report), "What was run"); err != nil || !strings.Contains(top, "etcd 3.7.4") {
+		t.Errorf("the report does not begin with the comparison: %v\n%s", err, top)
 	}
 }

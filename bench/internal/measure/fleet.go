@@ -87,7 +87,7 @@ func (o *options) runFleet(ctx context.Context, memberFlags []string, each func(
 	}
 	r, err := fleet.Start(ctx, *o.fleet, fleet.Launch{
 		Program: program, Count: o.members, Flags: memberFlags, MemoryLimit: MemoryLimit(memberFlags),
-		Timeout: o.remote.CommandTimeout, RTT: o.rtt,
+		Timeout: o.remote.CommandTimeout, RTT: o.rtt, SlowDisk: o.slowDisk,
 	})
 	if err != nil {
 		return nil, err
@@ -116,7 +116,6 @@ func (o *stageOptions) fleetCommand(ctx context.Context) error {
 		return fmt.Errorf("%s has the results of another kind of run: %s", o.against, before.Load)
 	}
 	o.warnOfIgnoredEndpoints()
-	defer o.announceCleanup(ctx)()
 	now := &FleetResults{
 		Format: saved.Format, Began: time.Now().UTC(), Load: o.describe(), CPUs: goruntime.NumCPU(), Flags: o.extra,
 	}

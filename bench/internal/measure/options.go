@@ -2,7 +2,6 @@
 package measure
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/load"
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/remote"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
@@ -33,6 +33,7 @@ type options struct {
 	conns     int
 	members   int
 	rtt       time.Duration
+	slowDisk  members.SlowDisk
 	extra     []string // flags of the members
 	details   string   // describes --keys and --watchers, if they were given
 
@@ -57,6 +58,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	f.StringVar(&o.against, "against", "", "compare with the results that --json saved in this `file`")
 	f.StringVar(&o.report, "report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
 	f.RTT(&o.rtt)
+	f.SlowDisk(&o.slowDisk)
 	extra := f.Member()
 	finishFleet := o.registerFleet(f)
 	o.remote.Register(f)
@@ -83,7 +85,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 
 func (o *options) check(f *flags.Set) error {
 	if o.running() {
-		startOnly := []string{"members", "rtt", "sluice-flags", "cpuprofile"}
+		startOnly := []string{"members", "rtt", "slow-disk", "sluice-flags", "cpuprofile"}
 		for _, name := range process.Mailboxes() {
 			startOnly = append(startOnly, "mailbox-"+name)
 		}
@@ -114,7 +116,7 @@ func (o *options) check(f *flags.Set) error {
 	case o.spec.Size < 0 || o.spec.Size > valueBytesMax:
 		return fmt.Errorf("--size must be between 0 and %d", valueBytesMax)
 	}
-	return flags.CheckRTT(o.rtt, o.members)
+	return errors.Join(flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
 }
 
 // warnOfIgnoredEndpoints tells a user with ETCDCTL_ENDPOINTS that this cluster is not the one being measured.
@@ -123,15 +125,6 @@ func (o *options) warnOfIgnoredEndpoints() {
 		term.NewWriter(o.Stderr).Linef("Ignoring ETCDCTL_ENDPOINTS and starting %s. Use --endpoints to load a "+
 			"running cluster.", term.Count(o.members, "temporary member"))
 	}
-}
-
-// announceCleanup explains the delay after an interrupt, until stop is called.
-func (o *options) announceCleanup(ctx context.Context) (stop func() bool) {
-	return context.AfterFunc(ctx, func() {
-		if o.running() {
-			term.NewWriter(o.Stderr).Linef("\nCleaning up the cluster before exiting...")
-		}
-	})
 }
 
 // describe summarizes the load. It starts with the workloads' names.
@@ -146,6 +139,9 @@ func (o *options) describe() string {
 	}
 	if o.rtt > 0 {
 		target += fmt.Sprintf(" with a round trip of %v", o.rtt)
+	}
+	if o.slowDisk.Delay > 0 {
+		target += "; " + o.slowDisk.String()
 	}
 	if o.fleet != nil {
 		return o.fleet.String() + ", " + target

@@ -158,7 +158,7 @@ func (r Run) printWaits(w *term.Writer, names map[string]string, n int) {
 
 // printChanges has one row for each workload that the earlier results have too.
 func (r *StageResults) printChanges(w *term.Writer, before *StageResults) {
-	printAgainstHeading(w, before.Began, before.Load, r.Load)
+	r.printAgainstHeading(w, before)
 	t := term.Table{Keys: 1, Head: []string{"change", "ops/s", "p50", "p99", "server CPU/op"}}
 	for _, is := range r.runs() {
 		row := []string{is.Workload, "not run"}

@@ -104,6 +104,9 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	if err != nil {
 		return flags.Invalid(err)
 	}
+	if err := saved.CheckWritable(o.save, o.report, o.profile); err != nil {
+		return err
+	}
 	if o.fleet != nil {
 		return o.fleetCommand(ctx)
 	}
@@ -112,7 +115,6 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 		return err
 	}
 	o.warnOfIgnoredEndpoints()
-	defer o.announceCleanup(ctx)()
 	t, err := o.open(ctx, o.extra)
 	if err != nil {
 		return err
@@ -129,6 +131,10 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	}
 	runs, err := o.runAll(ctx, t)
 	if err != nil {
+		if ctx.Err() != nil && len(runs) > 0 {
+			w.Linef("\nTotals until the interrupt:")
+			w.Table(runTable(runs))
+		}
 		return err
 	}
 	now.Run, now.More = runs[0], runs[1:]
@@ -160,10 +166,12 @@ func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err e
 			t.eachSecond = func(s load.Second) { progress.Showf("%s", secondLine(w.Name, s)) }
 		}
 		run, err := t.run(ctx, w, 1)
-		if err != nil {
-			return nil, err
+		if err == nil || run.Rate > 0 {
+			runs = append(runs, run)
 		}
-		runs = append(runs, run)
+		if err != nil {
+			return runs, err
+		}
 	}
 	return runs, nil
 }
@@ -214,7 +222,7 @@ func (r *StageResults) counterpart(before *StageResults, is Run) (was Run, ok bo
 }
 
 func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
-	printAgainstHeading(w, before.Began, before.Load, r.Load)
+	r.printAgainstHeading(w, before)
 	for _, is := range r.runs() {
 		if was, ok := r.counterpart(before, is); ok {
 			w.Linef("")

@@ -59,6 +59,11 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 	}
 	p.Verdict(page.Plain, strings.Join(results, "; "), nil)
 	t.drawAdvice(p, r.runs())
+	if before != nil {
+		for _, run := range r.runs() {
+			r.drawAgainst(p, before, run)
+		}
+	}
 	length := page.Fact{Name: "Operations per workload", Value: strconv.Itoa(t.spec.Ops)}
 	if t.spec.Duration > 0 {
 		length = page.Fact{Name: "Time per workload", Value: t.spec.Duration.String()}
@@ -67,9 +72,6 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 	for _, run := range r.runs() {
 		run.draw(p, t.unmetered)
 		run.drawSeconds(p)
-		if before != nil {
-			r.drawAgainst(p, before, run)
-		}
 	}
 	for _, run := range r.runs() {
 		run.drawMembers(p, r.Names)
@@ -131,17 +133,23 @@ func (r *StageResults) drawAgainst(p *page.Page, before *StageResults, is Run) {
 	flags := strings.Join(append([]string{""}, before.Flags...), " ") // they are meant to differ
 	p.Section(title, "Before: "+describeEarlier(before.Load+flags, r.Load+flags),
 		"Whiskers span the throughput of each fifth of a run. Separate runs can differ by more; a sweep measures that.")
-	rate := beforeAndNow("Throughput", was.Rate, is.Rate, func(v float64) string { return number0(v) + " ops/s" })
+	labels := []string{was.label("before"), is.label("now")}
+	compare := func(title string, was, is float64, format func(float64) string) page.Bars {
+		bars := beforeAndNow(title, was, is, format)
+		bars.Rows[0].Label, bars.Rows[1].Label = labels[0], labels[1]
+		return bars
+	}
+	rate := compare("Throughput", was.Rate, is.Rate, func(v float64) string { return number0(v) + " ops/s" })
 	for i, run := range []Run{was, is} {
 		if len(run.Fifths) > 0 {
 			rate.Rows[i].Low, rate.Rows[i].High = slices.Min(run.Fifths), slices.Max(run.Fifths)
 		}
 	}
 	p.Bars(rate)
-	p.Bars(beforeAndNow("Server CPU per op", was.CPU, is.CPU, page.Duration))
-	p.Bars(beforeAndNow("p50", was.P50, is.P50, page.Duration))
-	p.Bars(beforeAndNow("p99", was.P99, is.P99, page.Duration))
-	drawBreakdowns(p, []string{"before", "now"}, []Run{was, is})
+	p.Bars(compare("Server CPU per op", was.CPU, is.CPU, page.Duration))
+	p.Bars(compare("p50", was.P50, is.P50, page.Duration))
+	p.Bars(compare("p99", was.P99, is.P99, page.Duration))
+	drawBreakdowns(p, labels, []Run{was, is})
 }
 
 func beforeAndNow(title string, was, is float64, format func(float64) string) page.Bars {

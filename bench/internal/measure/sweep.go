@@ -115,6 +115,9 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 	if err != nil {
 		return flags.Invalid(err)
 	}
+	if err := saved.CheckWritable(o.save, o.report); err != nil {
+		return err
+	}
 	before, err := saved.Read[SweepResults](o.against)
 	if err != nil {
 		return err
@@ -124,7 +127,6 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 		term.NewWriter(o.Stderr).Linef("Without --vary, the sweep tries %s. The small values slow the cluster's "+
 			"writes until it ends.", defaultAxis)
 	}
-	defer o.announceCleanup(ctx)()
 	if o.fleet != nil {
 		o.fleet.Progress = func(line string) { o.fleetProgress(line) }
 	}

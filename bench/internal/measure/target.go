@@ -10,6 +10,7 @@ import (
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/members"
+	"sluice/bench/internal/term"
 	"sluice/bench/process"
 	"sluice/server/tune"
 )
@@ -64,7 +65,8 @@ type target struct {
 	tuner   *tune.Client
 	runner  *fleet.Runner // of the fleet workload on a running cluster
 
-	eachSecond func(load.Second) // may be nil
+	eachSecond     func(load.Second) // may be nil
+	stopAnnouncing func() bool       // the cleanup after an interrupt; nil for started members
 
 	// The reasons why a running cluster's metrics could not be read, and why there is no advice.
 	unmetered, unadvised error
@@ -94,6 +96,14 @@ func (t *target) attach(ctx context.Context) error {
 		t.daemons = append(t.daemons, &process.Daemon{Name: m.Name, Client: m.URL, TLS: t.remote.TLS})
 	}
 	t.session = session
+	if session == nil {
+		return err
+	}
+	session.Interrupt = ctx
+	t.stopAnnouncing = context.AfterFunc(ctx, func() {
+		term.NewWriter(t.Stderr).Linef("\nCleaning up the cluster before exiting. A write that is still in flight can "+
+			"leave a key behind.\n%s", session.Removal())
+	})
 	return err
 }
 
@@ -102,7 +112,9 @@ func (t *target) start(ctx context.Context, memberFlags []string) error {
 	if err != nil {
 		return err
 	}
-	c, err := members.New(members.Config{Program: program, Count: t.members, Flags: memberFlags, RTT: t.rtt})
+	c, err := members.New(members.Config{
+		Program: program, Count: t.members, Flags: memberFlags, RTT: t.rtt, SlowDisk: t.slowDisk,
+	})
 	if err != nil {
 		return err
 	}
@@ -132,10 +144,14 @@ func (t *target) close(ctx context.Context) error {
 	if t.started != nil {
 		return t.started.Stop()
 	}
+	if t.stopAnnouncing != nil {
+		defer t.stopAnnouncing()
+	}
 	return t.session.Clean(ctx)
 }
 
-// run runs a workload once. If a member that the command started exits, the run ends with that error.
+// run runs a workload once. If a member that the command started exits, the run ends with that error. After
+// an interrupt, the result has the speed so far.
 func (t *target) run(ctx context.Context, w load.Workload, seed uint64) (Run, error) {
 	if t.started == nil {
 		return t.measure(ctx, w, seed)
@@ -180,11 +196,12 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 	before, errBefore := t.read(ctx)
 	advice := t.beginAdvice(ctx)
 	result, err := job.Run(seed)
-	if err != nil {
-		return Run{}, fmt.Errorf("%s: %w", w.Name, err)
-	}
 	n, s := float64(result.Ops), speedOf(&result)
-	r := Run{Workload: w.Name, Rate: s.Rate, P50: s.P50, P99: s.P99, P999: s.P999, Advice: advice()}
+	r := Run{Workload: w.Name, Rate: s.Rate, P50: s.P50, P99: s.P99, P999: s.P999}
+	if err != nil {
+		return r, fmt.Errorf("%s: %w", w.Name, err)
+	}
+	r.Advice = advice()
 	r.P10, r.P90, r.Max = micros(&result, 0.1), micros(&result, 0.9), micros(&result, 1)
 	r.Mean, r.Fifths = float64(result.Mean)/1000, result.Fifths
 	r.Seconds, r.Failed = result.Seconds, result.Failed

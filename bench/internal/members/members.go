@@ -32,7 +32,8 @@ type Config struct {
 	Links bool // route peer connections through proxies that can delay and cut them
 	Logs  bool // make StartWatched write a log file for each member into the directory; see LogName
 
-	RTT time.Duration // the round trip between members; above 0, it implies Links
+	RTT      time.Duration // the round trip between members; above 0, it implies Links
+	SlowDisk SlowDisk
 }
 
 // Cluster is a set of members, named m1, m2 and so on, and their directory. The caller must call Stop.
@@ -78,6 +79,7 @@ func New(cfg Config) (_ *Cluster, err error) {
 		c.Links.SetRoundTrip(cfg.RTT)
 	}
 	c.SetEnv(cfg.Env)
+	cfg.SlowDisk.apply(c)
 	return c, nil
 }
 

@@ -40,6 +40,28 @@ func Read[T any](path string) (*T, error) {
 	return results, nil
 }
 
+// CheckWritable reports a file that could not be written after a run. It changes no file, and skips empty paths.
+func CheckWritable(paths ...string) error {
+	for _, path := range paths {
+		info, err := os.Lstat(path)
+		exists := err == nil
+		if path == "" || exists && !info.Mode().IsRegular() && !info.IsDir() { // opening a pipe would end its reader
+			continue
+		}
+		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
+		if err == nil {
+			err = file.Close()
+		}
+		if err == nil && !exists {
+			err = os.Remove(path)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot save the results: %w", err)
+		}
+	}
+	return nil
+}
+
 // Write saves results. It does nothing for an empty path.
 func Write[T any](path string, results *T) error {
 	if path == "" {
