@@ -131,7 +131,7 @@ func (b *bundle) writeShared() error {
 // those directories are never published.
 func (b *bundle) copyDocuments() error {
 	names, err := output(command(b.root, "git", "ls-files", "-z", "--",
-		"README.md", "CHANGELOG.md", "docs", "deploy", ":!*.go", ":!deploy/release", ":!deploy/testdata"))
+		"README.md", "CHANGELOG.md", "LICENSE*", "docs", "deploy", ":!*.go", ":!deploy/release", ":!deploy/testdata"))
 	if err != nil {
 		return err
 	}

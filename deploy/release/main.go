@@ -6,6 +6,21 @@
 // It needs only Go and git. The same commit and Go version give the same files. The Debian packages are built with
 // nfpm, which needs Go 1.26.4; -deb=false skips them. THIRD-PARTY-NOTICES has the licences of Go and of every module in
 // the programs. Each architecture also gets an archive with the name and layout of etcd's. See docs/production.md.
+//
+// # Steps of a release
+//
+//  1. Install the newest patch release of Go, and run govulncheck as .github/workflows/ci.yaml does.
+//  2. Set the version in server/config/parse.go and deploy/chart/Chart.yaml, and in the examples of docs/kubeadm.md and
+//     docs/monitoring.md.
+//  3. Give the changelog's section "Unreleased" that version, and check its upgrade notes.
+//  4. Retake the figures of docs/benchmarks.md and docs/capacity.md that have changed, and run .ci/pictures if a screen
+//     has.
+//  5. Commit, and run ".ci/run release" until every job has passed. It takes several hours, and resumes.
+//  6. Find the cause of each failure in its table. One that does not recur can still be a fault of the product.
+//  7. Tag that commit with "v" and the version, run this command on it, and publish the directory dist.
+//  8. In the next commit, add the release to internal/releases, name its commit in the rolling upgrade of .ci/tiers,
+//     and run "go test ./tests/api -rewrite" in the long form.
+//  9. For each file or format that the release has added, add a test that opens what it has stored to .ci/tiers.
 package main
 
 import (
@@ -13,6 +28,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"go/version"
 	"io"
 	"os"
 	"path/filepath"
@@ -20,6 +36,8 @@ import (
 	"slices"
 	"strings"
 )
+
+const goVersionMin = "go1.26.12"
 
 type options struct {
 	out        string
@@ -90,6 +108,9 @@ func release(o options) error {
 	}
 	defer func() { _ = os.RemoveAll(work) }()
 
+	if warning := oldGoWarning(runtime.Version()); warning != "" {
+		fmt.Fprintln(os.Stderr, warning)
+	}
 	var artifacts []string
 	for i, arch := range o.arches {
 		fmt.Fprintln(os.Stderr, "building linux/"+arch)
@@ -126,6 +147,14 @@ func release(o options) error {
 		}
 	}
 	return publish(artifacts, o.out)
+}
+
+// oldGoWarning returns a warning if a Go version lacks the security fixes that docs/security.md requires.
+func oldGoWarning(goVersion string) string {
+	if !version.IsValid(goVersion) || version.Compare(goVersion, goVersionMin) >= 0 {
+		return ""
+	}
+	return fmt.Sprintf("warning: %s lacks security fixes; publish only a build with %s or later", goVersion, goVersionMin)
 }
 
 // publish copies the artifacts to out, lists them in SHA256SUMS and prints their paths.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -59,5 +60,19 @@ func TestModuleWithoutLicenceFailsTheRelease(t *testing.T) {
 	_, err := renderNotices(map[string]component{"example.com/m v1.0.0": module(t, "README.md")})
 	if err == nil || !strings.Contains(err.Error(), "example.com/m v1.0.0 has no licence file") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestOnlyAGoBelowTheManualsMinimumGetsAWarning(t *testing.T) {
+	for goVersion, warns := range map[string]bool{
+		"go1.26.9": true, goVersionMin: false, "go1.27.0": false, "devel": false,
+	} {
+		if got := oldGoWarning(goVersion); (got != "") != warns {
+			t.Errorf("%s: got %q", goVersion, got)
+		}
+	}
+	page, err := os.ReadFile("../../docs/security.md")
+	if err != nil || !strings.Contains(string(page), "at least "+strings.TrimPrefix(goVersionMin, "go")) {
+		t.Errorf("docs/security.md does not require %s: %v", goVersionMin, err)
 	}
 }
