@@ -37,7 +37,7 @@
 //   - compare tracing, compare fleet --traced: the cost of tracing every request.
 //   - compare lifecycle: founding a cluster, and replacing a member by itself and by hand.
 //   - compare store: compaction and restart of 5 million keys; with --cgroup, cold and under a memory limit; with
-//     --orderly, after an orderly stop.
+//     --orderly, after an orderly stop; with --life, the whole life of a store under load.
 //   - compare quota --sluice-flags=--auto-compaction-mode=quota: refused writes: 10,000 pods, 1,000 updates a second,
 //     a quota of 2 GiB, 15 minutes.
 //   - scale: fill, restart, defragmentation, a new member, a compaction and a replacement in a large store, without
@@ -81,6 +81,27 @@
 // add after-compaction, backup, defragmentation and member-return, which needs three members. Without
 // --volume, the operations and bytes are those of the whole local device, whose flushes count as operations. On Linux,
 // member-restart first evicts the data directory from the page cache.
+//
+// # The life of a store
+//
+//	go run ./bench compare store --life --keys 3000000 --memory-mib 4096 --logs DIR
+//
+// This takes one member with 20 GB through a crash, an orderly restart, a compaction, a defragmentation, a learner's
+// join, a backup and a restore. Sluice's restored member then runs a scrub and uploads an archive's base, and etcd
+// opens its data directory. The run needs disk space for two copies, and deletes them.
+//
+// The keys are written directly into the database with bbolt, because the API is too slow. They have Kubernetes' mix of
+// sizes, random bytes and no leases. The file looks aged: the orders of keys, revisions and pages all differ, pages are
+// partly filled, a tenth is free, and one key in 20 has an old revision.
+//
+// During each step, 500 writes and 500 linearizable reads are due every second. Latency counts from the due time, and
+// a call fails after 5 s. Writes leave out secrets and config maps. The member, the learner and the restore each have a
+// cgroup. Only the process that is killed for the crash and etcd's final check have no limit. Measured starts are cold,
+// and last until the first linearizable read. A scrub is paced, so only its first --scrub-time is observed.
+//
+// After each step, without load, HashKV at the revision of the fill must equal a hash computed from the generated
+// records. That reads the whole file, so the next step starts with a full page cache. --skip hashes checks only the
+// last one. After a step that fails or exceeds --step-timeout, the run continues if the member can serve again.
 //
 // # Shapes
 //

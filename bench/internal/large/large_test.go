@@ -39,6 +39,9 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"latency --members 0":         "--members must be",
 		"store --keys 10":             "--revisions must be",
 		"store --cgroup /absent":      "--cgroup: cannot write",
+		"store --skip join":           "requires --life",
+		"store --life --skip fill":    "choose from crash",
+		"store --life --orderly":      "cannot be combined",
 		"quota --rate 0":              "must be positive",
 	} {
 		err := Compare(t.Context(), host.Host{Stdout: io.Discard, Stderr: io.Discard}, strings.Fields(args))

@@ -19,7 +19,9 @@ const storeUsage = `Usage: %s compare store [flags]
 
 Runs the restart and the compaction of the scale command on Sluice and on etcd 3.7.4, and prints the ratios. The ` +
 	`keys are written directly into the database. The defaults give about 8 GB. Needs Linux. ` +
-	`The reads are those of the whole block device, and 0 on a file system without one.`
+	`The reads are those of the whole block device, and 0 on a file system without one.
+
+With --life, it runs more steps, and the reads are those of the member. See go doc ./bench.`
 
 func (c *comparison) store(ctx context.Context, args []string) error {
 	var u scale.Upkeep
@@ -29,8 +31,20 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 	f.IntVar(&u.Revisions, "revisions", 100_000, "`number` of old revisions to compact")
 	f.BoolVar(&u.Orderly, "orderly", false, "restart after an orderly stop, not as after a crash")
 	cgroup := f.String("cgroup", "", "restart with a cold page cache in the cgroup with this `directory`")
+	var o lifeOptions
+	o.add(f)
 	if err := c.parse(f, args); err != nil {
 		return err
+	}
+	if err := o.checkFlags(f); err != nil {
+		return err
+	}
+	if o.enabled {
+		o.Keys, o.Cgroup, o.Dir = lifeKeys, *cgroup, c.dir
+		if f.Given("keys") {
+			o.Keys = u.Keys
+		}
+		return c.life(ctx, o)
 	}
 	if err := u.Check(); err != nil {
 		return err

@@ -42,6 +42,12 @@ func ReadIO(pid int) (io IO, err error) {
 	return io, err
 }
 
+// DiskReadBytes returns how much a process has read from storage, including through mapped files.
+func DiskReadBytes(pid int) (bytes int64, err error) {
+	err = readFields(fmt.Sprintf("/proc/%d/io", pid), map[string]*int64{"read_bytes": &bytes})
+	return bytes, err
+}
+
 // Switches returns the voluntary and forced context switches of a process's current threads.
 func Switches(pid int) (sum int64, err error) {
 	err = eachThread(pid, func(dir string) error {

@@ -10,7 +10,9 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"sluice/bench/internal/probe"
 	"sluice/bench/lean"
+	"sluice/bench/process"
 	"sluice/stages/wire"
 )
 
@@ -28,6 +30,11 @@ func padding() lean.Load {
 		return "/etcdserverpb.KV/DeleteRange", wire.AppendBytesField(dst, 1, []byte("absent"))
 	}
 	return lean.Load{InFlight: 256, Ops: paddingEntries, Next: next}
+}
+
+// PadLog fills a member's log, so that a new member must receive a snapshot.
+func PadLog(ctx context.Context, d *process.Daemon) error {
+	return run(ctx, probe.Address(d), padding())
 }
 
 // writeRecords adds the records that the transactions would create to the database of a stopped member without

@@ -94,7 +94,7 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	// The database, its copy during defragmentation or on a new member, a quarter of each to spare, and the log.
-	if err := checkDisk(dir, 5*o.databaseBytes()/2+512<<20); err != nil {
+	if err := CheckDisk(dir, 5*o.databaseBytes()/2+512<<20); err != nil {
 		return err
 	}
 	servers, err := probe.Servers(h, o.sluiceFlags, o.alone)
@@ -124,7 +124,8 @@ func printHead(out *term.Writer) {
 	out.Linef(rowFormat, "server", "step", "time, s", "CPU, s", "MiB", "MiB", "")
 }
 
-func checkDisk(dir string, needed int64) error {
+// CheckDisk fails if the file system of dir has fewer than the needed bytes free.
+func CheckDisk(dir string, needed int64) error {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return fmt.Errorf("read the free space of %s: %w", dir, err)

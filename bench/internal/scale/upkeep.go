@@ -46,7 +46,7 @@ func (u Upkeep) Measure(
 		direct: true, history: u.Revisions, server: server, out: out, skip: []string{"defragment", "join", "replace"},
 		orderly: u.Orderly, aroundRestart: u.AroundRestart,
 	}
-	if err = checkDisk(cmp.Or(parent, os.TempDir()), 3*t.databaseBytes()/2+512<<20); err == nil {
+	if err = CheckDisk(cmp.Or(parent, os.TempDir()), 3*t.databaseBytes()/2+512<<20); err == nil {
 		printHead(out)
 		err = t.run(ctx, parent)
 	}
