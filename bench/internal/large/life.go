@@ -59,12 +59,12 @@ func (o *lifeOptions) checkFlags(f *flags.Set) error {
 
 // life runs each server once. Unlike each, it keeps the rows of a run that fails or is interrupted.
 func (c *comparison) life(ctx context.Context, o lifeOptions) error {
-	o.MemoryBytes, o.Skip = o.memoryMiB<<20, strings.FieldsFunc(o.skip, func(r rune) bool { return r == ',' })
+	o.MemoryBytes, o.Skipped = o.memoryMiB<<20, strings.FieldsFunc(o.skip, func(r rune) bool { return r == ',' })
 	if err := o.Check(); err != nil {
 		return err
 	}
 	servers, err := c.servers()
-	if err == nil && (!c.alone || !slices.Contains(o.Skip, "etcd-opens")) {
+	if err == nil && (!c.alone || !slices.Contains(o.Skipped, "etcd-opens")) {
 		o.Etcd, err = probe.Etcd(c.Host)
 	}
 	if err != nil {

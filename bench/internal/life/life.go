@@ -24,7 +24,7 @@ import (
 const (
 	keysMin = 100
 	keysMax = 1_000_000_000
-	// skipHashes, in Config.Skip, leaves out every hash but the last.
+	// skipHashes, in Config.Skipped, leaves out every hash but the last.
 	skipHashes = "hashes"
 )
 
@@ -35,12 +35,12 @@ type Config struct {
 	Cgroup                 string // the parent of the members' cgroups; by default that of this process
 	Dir                    string // the parent of the temporary directory
 	Logs                   string // keeps the members' logs, if set
-	Skip                   []string
+	Skipped                []string
 	StepTimeout, ScrubTime time.Duration
 	Etcd                   process.Tools
 }
 
-// Skippable returns the names that Config.Skip accepts.
+// Skippable returns the names that Config.Skipped accepts.
 func Skippable() (names []string) {
 	for _, s := range steps {
 		names = append(names, s.name)
@@ -50,7 +50,7 @@ func Skippable() (names []string) {
 
 // Check validates the fields that come from flags.
 func (c Config) Check() error {
-	for _, name := range c.Skip {
+	for _, name := range c.Skipped {
 		if !slices.Contains(Skippable(), name) {
 			return fmt.Errorf("--skip: unknown step %q: choose from %s", name, strings.Join(Skippable(), ", "))
 		}
@@ -127,7 +127,7 @@ func (c Config) Run(ctx context.Context, server probe.Server, out *term.Writer, 
 
 func (t *trial) isSluice() bool { return t.server.Name != "etcd" }
 
-func (t *trial) skips(name string) bool { return slices.Contains(t.Skip, name) }
+func (t *trial) skips(name string) bool { return slices.Contains(t.Skipped, name) }
 
 func (t *trial) notef(format string, args ...any) { t.out.Linef("       "+format, args...) }
 
