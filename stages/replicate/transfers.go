@@ -15,6 +15,7 @@ type transfer struct {
 	index     uint64
 	delivered bool
 	ticks     int // since it was delivered, or raft went on without it
+	cost      int // ticks that creating and sending it took
 }
 
 // Limits, in election timeouts.
@@ -25,6 +26,9 @@ const (
 	// installElections replaces it for a follower that has acknowledged the snapshot. It takes few entries until it has
 	// installed that, and another snapshot would take it just as long.
 	installElections = 600
+	// installCostFactor extends that by a multiple of the transfer's cost, which grows with the database. The follower
+	// reads it twice, perhaps from a slower disk, and then applies what was written meanwhile.
+	installCostFactor = 4
 	// silenceElections is how long the log is kept for a follower that has stopped responding during its transfer.
 	silenceElections = 30
 	// offerElections is how long a snapshot stays on offer if no follower takes it.
@@ -51,7 +55,7 @@ type retry struct {
 // sent notes that a snapshot leaves for a follower.
 func (c *core) sent(m *raftpb.Message) {
 	to := m.GetTo()
-	c.sending[to] = &transfer{index: m.GetSnapshot().GetMetadata().GetIndex()}
+	c.sending[to] = &transfer{index: m.GetSnapshot().GetMetadata().GetIndex(), cost: c.retries.created}
 	if r, ok := c.retries.followers[to]; ok {
 		c.retries.followers[to] = retry{failures: r.failures}
 	}
@@ -157,12 +161,13 @@ func (c *core) offerInUse() bool {
 func (c *core) transferEnded(id uint64, t *transfer, pr tracker.Progress) bool {
 	silent := c.ticks-c.heardAt[id] > silenceElections*c.set.ElectionTicks
 	if !t.delivered && pr.State == tracker.StateSnapshot {
+		t.cost++
 		return silent
 	}
 	// Also without news of the transfer, whose end may be lost with a connection: raft has heard of the follower.
 	t.ticks++
 	caughtUp := pr.Match >= t.index && pr.Match+c.set.CatchUpEntries/2 >= c.log.last()
-	installing := pr.Match >= t.index && !silent && t.ticks <= installElections*c.set.ElectionTicks
+	installing := pr.Match >= t.index && !silent && t.ticks <= installElections*c.set.ElectionTicks+installCostFactor*t.cost
 	return caughtUp || !installing && t.ticks > transferElections*c.set.ElectionTicks
 }
 

@@ -92,3 +92,26 @@ func TestOfferThatNoFollowerTakesEnds(t *testing.T) {
 		t.Errorf("offer %v, last ended %d", l.c.log.offer, l.spent)
 	}
 }
+
+func TestSnapshotThatTookLongToCreateMayTakeLongToInstall(t *testing.T) {
+	s := newSnapshotScene(t)
+	l, f := s.leader, s.follower
+	smallBacklog(&f.c.set)
+	s.loseSnapshots, f.slow = false, true
+	election := l.c.set.ElectionTicks
+	for l.wants = false; !l.wants; {
+		s.tick(1)
+	}
+	s.tick(100 * election)
+	l.c.offered(l.snapshot(l.index))
+	s.run()
+	index := l.index
+	s.write(l, 200)
+	s.tick((installElections + 300) * election)
+	s.write(l, 200)
+	if kept, has := l.c.log.past.index, f.c.log.last(); kept > has {
+		t.Fatalf("the log is kept after %d, but the follower that installs the snapshot is at %d", kept, has)
+	}
+	s.tick(110 * election)
+	s.checkNothingKept(index)
+}
