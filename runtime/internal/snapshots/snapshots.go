@@ -91,7 +91,9 @@ func (s *Source) Close() { s.images.release() }
 func (s *Source) Run(ctx context.Context) error { return worker.Each(ctx, s.env, s.requested, s.offer) }
 
 func (s *Source) offer(ctx context.Context) error {
-	snapshot, err := s.Create(ctx)
+	checks, cancel := worker.UntilStop(ctx, s.env) // those of a large database outlast the time for a stop
+	defer cancel()
+	snapshot, err := s.Create(checks)
 	if err == nil {
 		select {
 		case <-s.requested: // raft repeated its request while the snapshot was being created
@@ -101,6 +103,9 @@ func (s *Source) offer(ctx context.Context) error {
 	}
 	if ctx.Err() != nil || errors.Is(err, mailbox.ErrClosed) {
 		return err
+	}
+	if checks.Err() != nil {
+		return mailbox.ErrClosed
 	}
 	if errors.Is(err, fence.ErrFenced) {
 		if time.Since(s.warned) >= fencedWarningInterval {
