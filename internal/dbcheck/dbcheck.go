@@ -16,6 +16,9 @@ import (
 	"os"
 	"syscall"
 
+	"go.uber.org/zap"
+
+	"sluice/internal/progress"
 	"sluice/stages/apply/backend"
 )
 
@@ -44,6 +47,8 @@ type Options struct {
 	Trailer Trailer
 	// Progress, if not nil, is called about once per MiB read. done never decreases, and reaches total on success.
 	Progress func(done, total int64)
+	// Log, if not nil, receives the progress of a long check.
+	Log *zap.Logger
 	// Read, if not nil, is called with the contents of a sound file. Its error counts as damage.
 	Read func(backend.Reader) error
 }
@@ -77,9 +82,13 @@ func check(ctx context.Context, path string, o Options) (facts Facts, err error)
 		return facts, PackedError{packing}
 	}
 	hashed := o.Trailer != IgnoreTrailer && hasTrailer(size)
-	meter := progress{report: o.Progress, total: 2 * size} // pages, then records
+	meter := readMeter{report: o.Progress, total: 2 * size} // pages, then records
 	if hashed {
 		meter.total += size
+	}
+	meter.step = progress.Begin(o.Log, "checking a copy of the database", meter.total, progress.Bytes)
+	defer meter.step.End()
+	if hashed {
 		if err := verifyTrailer(ctx, f, size, meter.add); err != nil {
 			return facts, err
 		}
@@ -133,21 +142,23 @@ func openShared(path string) (_ *os.File, size int64, err error) {
 
 const progressStepBytes = 1 << 20
 
-// progress counts bytes read. total is an estimate, because free pages are skipped and a few pages are read again.
-type progress struct {
+// readMeter counts bytes read. total is an estimate, because free pages are skipped and a few pages are read again.
+type readMeter struct {
+	step                  *progress.Step
 	report                func(done, total int64)
 	done, reported, total int64
 }
 
-func (p *progress) add(bytes int) {
+func (p *readMeter) add(bytes int) {
 	p.done = min(p.done+int64(bytes), p.total-1)
+	p.step.Set(p.done)
 	if p.report != nil && p.done-p.reported >= progressStepBytes {
 		p.reported = p.done
 		p.report(p.done, p.total)
 	}
 }
 
-func (p *progress) finish() {
+func (p *readMeter) finish() {
 	if p.report != nil {
 		p.report(p.total, p.total)
 	}

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/pacer"
+	"sluice/internal/progress"
 	"sluice/mailbox"
 	"sluice/stages/apply/mvcc"
 )
@@ -144,6 +145,8 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction, r *rewrites) (don
 	step, records := compacted{compaction: job}, s.cfg.CompactionRecordsMax
 	writes := s.cfg.Pacer.Begin(pacer.Compaction, func() bool { return s.overdue(job) })
 	defer writes.End()
+	reached := progress.Begin(s.log, "compacting", job.c.Revision(), progress.Revisions)
+	defer reached.End()
 	portion := s.nextPortion(writes, r.initialBytes)
 	var buffered bool        // the latest deletes only cancel puts in memory, so they rewrite nothing
 	var took time.Duration   // by the scans since the last pause
@@ -164,6 +167,7 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction, r *rewrites) (don
 		since := s.cfg.Clock.Now()
 		if len(step.deletes) > 0 {
 			buffered = s.inOpenBuffer(step.deletes[0])
+			reached.Set(int64(binary.BigEndian.Uint64(step.deletes[0])))
 		}
 		if !buffered {
 			r.uncommitted += job.c.Disturbed() - disturbed

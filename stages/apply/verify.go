@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/changed"
+	"sluice/internal/progress"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -55,10 +56,13 @@ func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int
 		}
 		return slice, err
 	}
+	step := progress.Begin(s.log, "comparing the database with the key index", revision, progress.Revisions)
+	defer step.End()
 	for slice := (mvcc.SliceDigest{Next: mvcc.Position{Last: revision}}); slice.Next != (mvcc.Position{}); {
 		if slice, err = check(slice.Next); err != nil || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
+		step.Set(slice.Next.Revision)
 	}
 	return nil
 }

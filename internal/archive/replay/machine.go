@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 
+	"go.uber.org/zap"
+
 	"sluice/internal/archive/format"
 	"sluice/internal/etcdversion"
 	"sluice/stages/apply"
@@ -36,9 +38,9 @@ type visitor func(g format.Group, user string, events []wire.Event)
 
 // openMachine loads a database that is at the given point. The caller must call run.
 func openMachine(
-	ctx context.Context, file string, point format.Point, leaseTTLMin int64, visit visitor,
+	ctx context.Context, file string, point format.Point, leaseTTLMin int64, visit visitor, log *zap.Logger,
 ) (*machine, error) {
-	db, err := backend.Open(backend.Config{Path: file, BufferBytesMax: bufferBytes})
+	db, err := backend.Open(backend.Config{Path: file, BufferBytesMax: bufferBytes, Logger: log})
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"sluice/internal/applyversion"
 	"sluice/internal/archive/format"
 	"sluice/internal/dbcheck"
+	"sluice/internal/progress"
 )
 
 // Result describes a rebuilt database.
@@ -100,7 +101,7 @@ func (h *history) rebuildFrom(ctx context.Context, r run) (point format.Point, e
 	}
 	manifest, err := h.download(ctx, base, f)
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = checkBase(ctx, h.basePath(base), base, r.file)
+		err = h.archive.checkBase(ctx, h.basePath(base), base, r.file)
 	}
 	if err == nil {
 		point, err = h.replay(ctx, r, manifest)
@@ -142,8 +143,10 @@ func (h *history) download(ctx context.Context, base format.Base, f *os.File) (m
 }
 
 // checkBase checks the pages and records of a downloaded base before bbolt opens it.
-func checkBase(ctx context.Context, name string, base format.Base, file string) error {
-	facts, err := dbcheck.Check(ctx, file, dbcheck.Options{Trailer: dbcheck.IgnoreTrailer})
+func (a *archive) checkBase(ctx context.Context, name string, base format.Base, file string) error {
+	facts, err := dbcheck.Check(ctx, file, dbcheck.Options{
+		Trailer: dbcheck.IgnoreTrailer, Log: progress.Forward(a.progress),
+	})
 	if damage, ok := errors.AsType[*dbcheck.DamageError](err); ok {
 		return &objectError{name, fmt.Errorf("is damaged: %w", damage.Err)}
 	}
@@ -155,7 +158,8 @@ func checkBase(ctx context.Context, name string, base format.Base, file string) 
 
 // replay applies a chain's segments to its base, which is in the file.
 func (h *history) replay(ctx context.Context, r run, manifest format.Manifest) (format.Point, error) {
-	m, err := openMachine(ctx, r.file, h.bases[r.base].Point, manifest.LeaseTTLMin, r.visit)
+	m, err := openMachine(ctx, r.file, h.bases[r.base].Point, manifest.LeaseTTLMin, r.visit,
+		progress.Forward(h.archive.progress))
 	if err != nil {
 		return format.Point{}, err
 	}

@@ -43,7 +43,7 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 	s.Snap = snap.Open(snap.Config{
 		Disk: c.WAL.Disk, Path: c.SnapDir, Log: c.Logger.Named("snap"),
 		UnsafeNoFsync: c.WAL.UnsafeNoFsync, Clock: c.WAL.Clock,
-		Check: checkDatabase, CheckRoom: checkRoom,
+		Check: c.checkDatabase, CheckRoom: checkRoom,
 	})
 	if _, err := s.Snap.RemoveTemporary(); err != nil {
 		return nil, err
@@ -63,8 +63,8 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 }
 
 // checkDatabase verifies that a received database has the index of its snapshot.
-func checkDatabase(path string, index uint64) error {
-	at, err := backend.IndexOf(path)
+func (c *Config) checkDatabase(path string, index uint64) error {
+	at, err := c.Backend.IndexOf(path)
 	if err == nil && at != index {
 		err = fmt.Errorf("the database ends at entry %d", at)
 	}
@@ -236,7 +236,7 @@ func (c *Config) receivedIndex(s *Storage, at wal.Snapshot) (uint64, error) {
 		return 0, &stateError{cause: lostError{missing}}
 	}
 	// It may have been installed and written to, before the new name was durable.
-	got, err := backend.IndexOf(path)
+	got, err := c.Backend.IndexOf(path)
 	if err == nil && got < at.Index {
 		err = &stateError{cause: fmt.Errorf("%s ends at entry %d", path, got)}
 	}

@@ -7,6 +7,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"sluice/internal/progress"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
@@ -14,9 +15,9 @@ import (
 
 // rewrite makes the verified database at path that of a new cluster, and returns its membership.
 func (c *Config) rewrite(path string, cluster bootstrap.Founding, revision int64) (table *members.Table, err error) {
-	db, err := bolt.Open(path, 0o600, &bolt.Options{
+	db, err := backend.OpenBolt(path, bolt.Options{
 		NoFreelistSync: true, FreelistType: bolt.FreelistMapType, InitialMmapSize: c.MappingBytes,
-	})
+	}, progress.Forward(c.Progress))
 	if err != nil {
 		return nil, err
 	}

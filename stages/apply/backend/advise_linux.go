@@ -2,6 +2,7 @@ package backend
 
 import (
 	"os"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -34,10 +35,20 @@ func inPageCache(data []byte) bool {
 // mapPages maps a part of a file's mapping without changing its read-ahead. The kernel may decline.
 func mapPages(data []byte) { _ = unix.Madvise(data, unix.MADV_POPULATE_READ) }
 
-// populate reads and maps all pages of a file's mapping, and reports whether it has. It needs Linux 5.14.
-func populate(data []byte) bool {
-	return unix.Madvise(data, unix.MADV_SEQUENTIAL) == nil && unix.Madvise(data, unix.MADV_POPULATE_READ) == nil &&
-		unix.Madvise(data, unix.MADV_NORMAL) == nil
+// populate reads and maps all pages of a file's mapping, and reports whether it has. It needs Linux 5.14. read receives
+// the size of each portion.
+func populate(data []byte, read func(bytes int64)) bool {
+	const portionBytes = 64 << 20
+	if unix.Madvise(data, unix.MADV_SEQUENTIAL) != nil {
+		return false
+	}
+	for portion := range slices.Chunk(data, portionBytes) {
+		if unix.Madvise(portion, unix.MADV_POPULATE_READ) != nil {
+			return false
+		}
+		read(int64(len(portion)))
+	}
+	return unix.Madvise(data, unix.MADV_NORMAL) == nil
 }
 
 // adviseRandom makes a fault in a file's mapping read only its own page. The kernel may decline.

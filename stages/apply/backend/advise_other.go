@@ -13,6 +13,6 @@ func inPageCache([]byte) bool { return true }
 
 func mapPages([]byte) {}
 
-func populate([]byte) bool { return false }
+func populate([]byte, func(int64)) bool { return false }
 
 func adviseRandom([]byte) {}

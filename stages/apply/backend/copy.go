@@ -8,6 +8,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"sluice/internal/pacer"
+	"sluice/internal/progress"
 	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/stages/courtesy"
 )
@@ -33,6 +34,8 @@ type copier struct {
 	bucket []byte          // being copied; nil before the first
 	key    []byte          // the last one copied in bucket; nil before the first
 	done   bool            // everything is copied
+
+	progress *progress.Step // counts the bytes of copied keys and values
 
 	placeholders placeholders // after key, until the next portion
 }
@@ -88,6 +91,7 @@ func (c *copier) copy(src *txn, keys int, size int64) error {
 			return cmp.Or(src.verify(), err) // either file may be the cause
 		}
 		c.job.Done(p.copiedBytes)
+		c.progress.Add(p.copiedBytes)
 		keys -= p.copied
 		size -= p.copiedBytes
 	}

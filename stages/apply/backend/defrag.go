@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/pacer"
+	"sluice/internal/progress"
 )
 
 // ErrSuperseded is returned by Defragment when an Install has replaced the file that it was copying.
@@ -97,6 +98,8 @@ func (b *Backend) defragment(ctx context.Context) error {
 		return fmt.Errorf("defragment %s: %w", b.cfg.Path, err)
 	}
 	c := &copier{dst: f, pace: b.cfg.Requests.Pace(), stop: b.ended}
+	c.progress = progress.Begin(b.log, "defragmenting", inUse, progress.Bytes)
+	defer c.progress.End()
 	if err = b.copyRounds(ctx, c); err == nil {
 		// Without ctx: as long as the writer may be at work on the copy, it must not be closed here.
 		done := make(chan error, 1)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"time"
+
+	"sluice/internal/progress"
 )
 
 const (
@@ -34,6 +36,7 @@ func (b *Backend) Download(
 			return 0, nil, errors.Join(err, s.Close())
 		}
 	}
+	d.step = progress.Begin(b.log, sendingSnapshot, s.Size, progress.Bytes)
 	ctx, d.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	go d.check(ctx, s.base.retain(), verify)
 	go func() {
@@ -49,6 +52,7 @@ func (b *Backend) Download(
 // downloader reads a stream once. Close may be called during Read.
 type downloader struct {
 	stream *SnapshotStream
+	step   *progress.Step
 	first  []byte                  // the first chunk, unless it is withheld
 	cancel context.CancelCauseFunc // ends the checks
 
@@ -63,7 +67,7 @@ func (d *downloader) check(ctx context.Context, pinned *base, verify func(contex
 	defer d.cancel(nil)
 	defer pinned.release()
 	s := d.stream
-	err := s.checkPages(pinned)
+	err := s.checkPages(ctx, pinned)
 	if err == nil {
 		err = verify(ctx, &Snapshot{base: pinned, monitor: s.file.monitor})
 	}
@@ -96,6 +100,7 @@ func (d *downloader) Read(p []byte) (int, error) {
 	}
 	s.reads.Add(1)
 	d.offset += int64(len(p))
+	d.step.Set(d.offset)
 	return len(p), nil
 }
 
@@ -114,6 +119,7 @@ func (d *downloader) awaitChunk() {
 
 // Close releases the pinned state. It does not wait for the checks.
 func (d *downloader) Close() error {
+	d.step.End()
 	err := d.stream.Close()
 	d.cancel(errStreamClosed)
 	return err

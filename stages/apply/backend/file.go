@@ -15,6 +15,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"sluice/internal/progress"
 	"sluice/stages/apply/backend/internal/boltfile"
 )
 
@@ -89,7 +90,7 @@ func createFile(cfg *Config, path string) error {
 		return err
 	}
 	defer os.Remove(temp)
-	db, err := bolt.Open(temp, fileMode, cfg.boltOptions(0, nil))
+	db, err := bolt.Open(temp, fileMode, cfg.boltOptions(0))
 	if err != nil {
 		return err
 	}
@@ -117,47 +118,31 @@ func tempFile(path string) (name string, err error) {
 
 // openLocked opens the existing file at path. like is the size of the file it will replace, 0 if none.
 //
-// The lock is taken in bbolt's OpenFile hook, in the kernel's own queue and not by polling, and everything
-// that can be checked without bbolt is checked under it, before bbolt maps the file: bbolt walks all pages
-// on a goroutine of its own, where damage would kill the process.
+// The lock is taken in the kernel's own queue and not by polling, and everything that can be checked without bbolt is
+// checked under it, before bbolt maps the file: bbolt may walk all pages on a goroutine of its own, where damage would
+// kill the process.
 func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
-	var held *os.File
+	h, err := os.OpenFile(path, os.O_RDWR, fileMode)
+	if err != nil {
+		return nil, err
+	}
 	pages := new(preloaded)
 	defer func() {
 		if f == nil {
 			pages.release(0)
 		}
 	}()
-	stopWalk := func() {}
-	defer func() { stopWalk() }()
-	hook := func(name string, _ int, mode os.FileMode) (*os.File, error) {
-		h, err := os.OpenFile(name, os.O_RDWR, mode)
-		if err != nil {
-			return nil, err
-		}
-		var walk walkOrder
-		if err := lockAndCheck(h, cfg.Logger, pages, &walk); err != nil {
-			return nil, errors.Join(err, h.Close())
-		}
-		held, stopWalk = h, walk.start(h)
-		return h, nil
+	size, standIn, err := lockAndCheck(h, cfg.Logger, pages)
+	if err != nil {
+		return nil, errors.Join(err, h.Close())
 	}
-	defer func() {
-		if p := recover(); p != nil { // bbolt's answer to a broken page
-			f, err = nil, errors.Join(fmt.Errorf("bbolt: %v", p), held.Close())
-		}
-	}()
-	var size int64
-	if info, err := os.Stat(path); err == nil {
-		size = info.Size() // it may grow while we wait for the lock: then we map less than we would like
-	}
-	options := cfg.boltOptions(max(size, like), hook)
-	db, err := bolt.Open(path, fileMode, options)
+	options := cfg.boltOptions(max(size, like))
+	db, h, err := openChecked(h, size, standIn, *options, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
 	f = &file{
-		db: db, handle: held, monitor: newMonitor(path), path: path, log: cfg.Logger, drained: make(chan struct{}, 1),
+		db: db, handle: h, monitor: newMonitor(path), path: path, log: cfg.Logger, drained: make(chan struct{}, 1),
 		preloaded: pages,
 	}
 	f.monitor.track(f, f.mapping(size))
@@ -166,9 +151,34 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 	return f, nil
 }
 
-// lockAndCheck takes the lock of the file. It passes a whole database, and an empty file only if it is a
-// temporary one, ours to fill. It loads pages if the file fits in the page cache, and otherwise fills walk.
-func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded, walk *walkOrder) error {
+// openChecked hands h over to bbolt, by way of standIn unless that is nil. It returns the handle that bbolt uses.
+func openChecked(
+	h *os.File, size int64, standIn []byte, options bolt.Options, log *zap.Logger,
+) (*bolt.DB, *os.File, error) {
+	if standIn != nil {
+		db, handle, err := openWithStandIn(h, size, standIn, options)
+		if err == nil {
+			return db, handle, nil
+		}
+		log.Info("reading the database again to rebuild its freelist", zap.String("path", h.Name()), zap.Error(err))
+	}
+	db, err := openBolt(h, options)
+	return db, h, err
+}
+
+// openBolt hands h over to bbolt. An error closes h.
+func openBolt(h *os.File, options bolt.Options) (db *bolt.DB, err error) {
+	defer func() {
+		if p := recover(); p != nil { // bbolt's answer to a broken page
+			db, err = nil, errors.Join(fmt.Errorf("bbolt: %v", p), h.Close())
+		}
+	}()
+	options.OpenFile = func(string, int, os.FileMode) (*os.File, error) { return h, nil }
+	return bolt.Open(h.Name(), fileMode, &options)
+}
+
+// lock waits for the lock of the file.
+func lock(h *os.File, log *zap.Logger) error {
 	start := time.Now()
 	slow := time.AfterFunc(flockPatience, func() {
 		log.Info("db file is flocked by another process, or taking too long",
@@ -178,49 +188,60 @@ func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded, walk *walkOrder
 	for {
 		err := syscall.Flock(int(h.Fd()), syscall.LOCK_EX)
 		if err == nil {
-			break
+			return nil
 		}
 		if err != syscall.EINTR {
 			return fmt.Errorf("lock: %w", err)
 		}
 	}
+}
+
+// lockAndCheck takes the lock of the file, loads pages and returns the file's size. It passes a whole database, and an
+// empty file only if it is a temporary one, ours to fill. standIn is for openWithStandIn, and nil if the file is small
+// or has a stored freelist.
+func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded) (size int64, standIn []byte, err error) {
+	if err := lock(h, log); err != nil {
+		return 0, nil, err
+	}
 	mine, err := h.Stat()
 	if err != nil {
-		return err
+		return 0, nil, err
 	}
 	named, err := os.Stat(h.Name())
 	if err != nil || !os.SameFile(mine, named) {
-		return errReplaced
+		return 0, nil, errReplaced
 	}
 	if mine.Size() == 0 {
 		if temp, _ := filepath.Match(tempPattern, filepath.Base(h.Name())); temp {
-			return nil
+			return 0, nil, nil
 		}
 	}
-	size := dataBytes(h, mine.Size())
-	if fitsInCache(size) {
-		pages.load(h, size)
-		return inspect(h, verify)
+	data := dataBytes(h, mine.Size())
+	if fitsInCache(data) {
+		pages.load(h, data, log)
+	} else {
+		pages.loadFront(h, data, log)
 	}
-	pages.loadFront(h, size)
-	return inspect(h, func(tree *boltfile.File) error {
-		records, err := tree.Bucket([]byte(Key.String()))
-		if err == nil && !tree.HasFreelist() { // verify reports the error
-			tree.ListNodes(records, walk.add)
+	step := progress.Begin(log, checkingPages, data, progress.Bytes)
+	defer step.End()
+	err = inspect(h, func(tree *boltfile.File) error {
+		used, err := verifyPages(tree, step)
+		if err == nil && data >= freelistFileBytesMin && !tree.HasFreelist() {
+			standIn = tree.StandIn(used)
 		}
-		return verify(tree)
+		return err
 	})
+	return mine.Size(), standIn, err
 }
 
 // boltOptions returns the options of contract 4.5 for a file of size bytes.
-func (cfg *Config) boltOptions(size int64, open func(string, int, os.FileMode) (*os.File, error)) *bolt.Options {
+func (cfg *Config) boltOptions(size int64) *bolt.Options {
 	o := &bolt.Options{
 		NoFreelistSync:  true,
 		FreelistType:    bolt.FreelistMapType,
 		InitialMmapSize: int(cfg.mappingBytes(size)),
 		NoSync:          cfg.UnsafeNoFsync,
 		NoGrowSync:      cfg.UnsafeNoFsync,
-		OpenFile:        open,
 		Mlock:           cfg.Mlock,
 		PageSize:        newPageBytes,
 	}

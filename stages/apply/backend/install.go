@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"sluice/internal/progress"
 	"sluice/stages/apply/backend/internal/boltfile"
 )
 
@@ -66,7 +67,17 @@ func (b *Backend) install(m install) error {
 // IndexOf returns the consistent index of the database at path, as whose copy a leader has sent it or which a start
 // finds. It checks every page and returns a *DamageError for a damaged file. It changes nothing, and nobody may be
 // writing to the file.
-func IndexOf(path string) (index uint64, err error) { return indexOf(path, verify) }
+func IndexOf(path string) (index uint64, err error) { return Config{}.IndexOf(path) }
+
+// IndexOf is the function of that name, with progress in the Logger.
+func (cfg Config) IndexOf(path string) (index uint64, err error) {
+	return indexOf(path, func(tree *boltfile.File) error {
+		step := progress.Begin(cfg.Logger, checkingPages, int64(len(tree.Bytes())), progress.Bytes)
+		defer step.End()
+		_, err := verifyPages(tree, step)
+		return err
+	})
+}
 
 func indexOf(path string, check func(*boltfile.File) error) (uint64, error) {
 	var meta metadata

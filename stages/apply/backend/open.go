@@ -17,6 +17,7 @@ import (
 
 	"sluice/internal/etcdversion"
 	"sluice/internal/meter"
+	"sluice/internal/progress"
 	"sluice/mailbox"
 	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/tracing"
@@ -272,7 +273,8 @@ func copyAtOpen(cfg *Config, f *file, size int64) (*copier, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &copier{dst: dst}
+	c := &copier{dst: dst, progress: progress.Begin(cfg.Logger, "defragmenting", f.occupied.Load(), progress.Bytes)}
+	defer c.progress.End()
 	src, err := f.begin(0, 0)
 	if err == nil {
 		for err == nil && !c.done {

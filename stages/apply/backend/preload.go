@@ -9,9 +9,11 @@ import (
 	"syscall"
 	"time"
 
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
 	"sluice/internal/cgroup"
+	"sluice/internal/progress"
 )
 
 // preloadTime is how long the writer leaves a file preloaded. An installed file is loaded while the writer runs.
@@ -20,8 +22,8 @@ const preloadTime = 10 * time.Second
 // secondMappingMax is in bytes. A 32-bit process needs its addresses for bbolt's mapping.
 const secondMappingMax = math.MaxInt / 8
 
-// preloaded is a second mapping of a file that has just been opened. The check, bbolt and the index each walk all
-// pages, and a kernel that reclaims idle cache would drop them in between unless they are mapped.
+// preloaded is a second mapping of a file that has just been opened. The check and the index each walk all pages,
+// and a kernel that reclaims idle cache would drop them in between unless they are mapped.
 type preloaded struct {
 	mu    sync.Mutex // the writer and whoever closes the file release it
 	data  []byte
@@ -56,9 +58,9 @@ func fitsInCache(size int64) bool {
 
 // loadFront reads the start of a file that does not fit in the page cache. Repeated walks would evict every page
 // before its next use, but the kernel protects pages that were read twice, up to about half of the cache.
-func (p *preloaded) loadFront(h *os.File, size int64) {
+func (p *preloaded) loadFront(h *os.File, size int64, log *zap.Logger) {
 	front, buf := min(cgroup.CacheBytes()/5*2, size), make([]byte, 1<<20)
-	p.load(h, front)
+	p.load(h, front, log)
 	for range 2 {
 		for offset := int64(0); offset < front; offset += int64(len(buf)) {
 			_, _ = h.ReadAt(buf, offset) // the check reports a page that cannot be read
@@ -67,11 +69,13 @@ func (p *preloaded) loadFront(h *os.File, size int64) {
 }
 
 // load reads the file in one sequential pass. Where the kernel cannot do that, it is only asked to read ahead.
-func (p *preloaded) load(h *os.File, size int64) {
+func (p *preloaded) load(h *os.File, size int64, log *zap.Logger) {
+	step := progress.Begin(log, "reading the database", size, progress.Bytes)
+	defer step.End()
 	if size > 0 && size <= secondMappingMax {
 		p.data, _ = syscall.Mmap(int(h.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_PRIVATE) // nil on failure
 	}
-	if p.data == nil || !populate(p.data) {
+	if p.data == nil || !populate(p.data, step.Add) {
 		readAhead(h, 0, size)
 	}
 	p.since = time.Now()

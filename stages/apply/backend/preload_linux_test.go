@@ -52,7 +52,7 @@ func passesOfAStart(t *testing.T) float64 {
 	defer pages.release(0)
 	var before, after unix.Rusage
 	err = errors.Join(unix.Getrusage(unix.RUSAGE_SELF, &before),
-		drop(), lockAndCheck(h, zap.NewNop(), pages, new(walkOrder)), drop(), walk(), drop(), walk(),
+		drop(), checkAndLoad(h, pages), drop(), walk(), drop(), walk(),
 		unix.Getrusage(unix.RUSAGE_SELF, &after), h.Close())
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestStartDoesNotReadTheHoleAtTheEndOfTheFile(t *testing.T) {
 	}
 	pages := new(preloaded)
 	defer pages.release(0)
-	err = errors.Join(os.Truncate(path, size), lockAndCheck(h, zap.NewNop(), pages, new(walkOrder)), h.Close())
+	err = errors.Join(os.Truncate(path, size), checkAndLoad(h, pages), h.Close())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,4 +98,9 @@ func TestRefusedStartLeavesTheFileUnmappedAndUnlocked(t *testing.T) {
 	if mapped := mappedKiB(t, path); err != nil || mapped > 0 {
 		t.Errorf("%d KiB are mapped; lock: %v", mapped, err)
 	}
+}
+
+func checkAndLoad(h *os.File, pages *preloaded) error {
+	_, _, err := lockAndCheck(h, zap.NewNop(), pages)
+	return err
 }

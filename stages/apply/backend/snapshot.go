@@ -8,6 +8,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"sluice/internal/progress"
 	"sluice/stages/apply/backend/internal/boltfile"
 )
 
@@ -87,6 +88,20 @@ func (s *Snapshot) Scan(b Bucket, from, to []byte, fn func(key, value []byte) bo
 		}
 		file.next()
 	}
+}
+
+// ScanRecords scans all of bucket Key. If r is a Snapshot, the backend logs the progress of a long scan as step.
+func ScanRecords(r Reader, step string, fn func(key, value []byte) bool) {
+	var scan *progress.Step
+	if s, ok := r.(*Snapshot); ok {
+		f := s.base.wait().file
+		scan = progress.Begin(f.log, step, f.occupied.Load(), progress.Bytes)
+		defer scan.End()
+	}
+	r.Scan(Key, nil, nil, func(key, value []byte) bool {
+		scan.Add(int64(len(key) + len(value)))
+		return fn(key, value)
+	})
 }
 
 // bucket returns the file's part of b.

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +12,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice/internal/progress"
 	"sluice/stages/apply/backend/internal/boltfile"
 )
 
 // streamChunkBytes is how much of a stream is read at once.
 const streamChunkBytes = 32 << 10
+
+// sendingSnapshot is the name of that step in the log, for a member, a backup, the archive or a client.
+const sendingSnapshot = "sending a snapshot of the database"
 
 var errStreamClosed = errors.New("the snapshot is closed")
 
@@ -60,7 +65,7 @@ func (b *Backend) Snapshot(ctx context.Context) (*SnapshotStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkPages(s.base); err != nil {
+	if err := s.checkPages(ctx, s.base); err != nil {
 		s.base.release()
 		return nil, err
 	}
@@ -86,19 +91,29 @@ func (b *Backend) pinStream(ctx context.Context) (*SnapshotStream, error) {
 }
 
 // checkPages keeps damage from spreading to a backup or to another member, and records which pages are in use. The
-// caller holds pinned, the stream's transaction.
-func (s *SnapshotStream) checkPages(pinned *base) error {
+// caller holds pinned, the stream's transaction. The walk can take minutes, so it ends with ctx.
+func (s *SnapshotStream) checkPages(ctx context.Context, pinned *base) error {
 	t := pinned.wait()
-	t.readInOrder() // faster than key order if the pages are scattered
-	tree := t.tree
-	return s.file.monitor.check(func() error {
-		used, err := tree.UsedPages(s.head)
+	t.readInOrder(ctx.Done()) // faster than key order if the pages are scattered
+	step := progress.Begin(s.file.log, checkingPages, s.occupied, progress.Bytes)
+	defer step.End()
+	var stopped error // which is no damage
+	err := s.file.monitor.check(func() error {
+		used, err := t.tree.UsedPages(s.head, func(bytes int64) error {
+			step.Add(bytes)
+			stopped = ctx.Err()
+			return stopped
+		})
+		if stopped != nil {
+			return nil
+		}
 		if err != nil {
 			return err
 		}
 		s.used.Store(&used)
-		return verifyContent(tree)
+		return verifyContent(t.tree)
 	})
+	return cmp.Or(err, stopped)
 }
 
 // metaPages returns the meta pages of a copy of t. bbolt generates them in memory, and writes each by itself.
@@ -121,6 +136,8 @@ func (w *metaWriter) Write(page []byte) (int, error) {
 // WriteTo writes Size bytes: a bbolt file. It calls AllowEviction. Several calls may run at once.
 func (s *SnapshotStream) WriteTo(w io.Writer) (int64, error) {
 	s.AllowEviction()
+	step := progress.Begin(s.file.log, sendingSnapshot, s.Size, progress.Bytes)
+	defer step.End()
 	chunk := make([]byte, streamChunkBytes)
 	for written := int64(0); written < s.Size; {
 		p := chunk[:min(streamChunkBytes, s.Size-written)]
@@ -130,6 +147,7 @@ func (s *SnapshotStream) WriteTo(w io.Writer) (int64, error) {
 			var n int
 			n, err = w.Write(p)
 			written += int64(n)
+			step.Add(int64(n))
 		}
 		if err != nil {
 			return written, fmt.Errorf("snapshot of the database, %d of %d bytes: %w", written, s.Size, err)

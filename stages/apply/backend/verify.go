@@ -12,6 +12,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"sluice/internal/progress"
 	"sluice/stages/apply/backend/internal/boltfile"
 )
 
@@ -50,11 +51,23 @@ func inspect(h *os.File, fn func(*boltfile.File) error) (err error) {
 
 // verify checks all pages, the set of buckets and the checksum.
 func verify(tree *boltfile.File) error {
-	err := tree.Verify()
+	_, err := verifyPages(tree, nil)
+	return err
+}
+
+// checkingPages is the name of that step in the log.
+const checkingPages = "checking the database's pages"
+
+// verifyPages is verify with progress, and with the result of boltfile's VerifyPages.
+func verifyPages(tree *boltfile.File, step *progress.Step) (boltfile.PageSet, error) {
+	used, err := tree.VerifyPages(func(bytes int64) error {
+		step.Add(bytes)
+		return nil
+	})
 	if err != nil && !errors.Is(err, ErrFreelist) {
-		return err
+		return nil, err
 	}
-	return cmp.Or(verifyContent(tree), err)
+	return used, cmp.Or(verifyContent(tree), err)
 }
 
 func verifyContent(tree *boltfile.File) error {
@@ -164,6 +177,6 @@ func (f *file) diagnose(panicked any) error {
 
 // verify checks the whole file as of t. Any goroutine that holds t may call it.
 func (t *txn) verify() error {
-	t.readInOrder()
+	t.readInOrder(nil)
 	return t.file.monitor.check(func() error { return verify(t.tree) })
 }

@@ -59,7 +59,7 @@ func (s *Store) replay(r backend.Reader) (err error) {
 	written := writtenSums(s.observer.Known())
 	l := loader{store: s, limit: loadRecordsMin}
 	defer func() { _ = l.inserting.Wait() }() // damage can end the scan with a panic
-	r.Scan(backend.Key, nil, nil, func(key, value []byte) bool {
+	backend.ScanRecords(r, "building the key index", func(key, value []byte) bool {
 		var rev revision
 		var kv wire.KeyValue
 		if rev, kv, err = readRecord(key, value); err == nil {

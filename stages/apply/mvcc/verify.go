@@ -23,7 +23,7 @@ func Verify(ctx context.Context, r backend.Reader) (err error) {
 	compactRev := max(finished, scheduled)
 	order := sequenceAfter(compactRev)
 	lineages, seed := map[[2]uint64]lineage{}, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
-	r.Scan(backend.Key, nil, nil, func(key, value []byte) bool {
+	backend.ScanRecords(r, "checking the database's records", func(key, value []byte) bool {
 		var rev revision
 		var kv wire.KeyValue
 		if rev, kv, err = readRecord(key, value); err == nil {

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/httpmethod"
+	"sluice/internal/progress"
 	"sluice/mailbox"
 )
 
@@ -180,7 +181,9 @@ func (t *Transport) newTransfer(r *http.Request, from uint64, p *peer, size int6
 	go func() {
 		defer t.serving.Done()
 		defer close(tr.saved)
-		_, tr.err = t.cfg.Databases.SaveDB(index, announced{reader, size})
+		step := progress.Begin(p.log, "receiving a snapshot of the database", size, progress.Bytes)
+		defer step.End()
+		_, tr.err = t.cfg.Databases.SaveDB(index, announced{step.Reader(reader), size})
 		reader.CloseWithError(tr.err) // whoever feeds it must not wait for a reader that has given up
 	}()
 	return tr, 0, nil
@@ -332,7 +335,7 @@ func (t *Transport) serveReceived(w http.ResponseWriter, r *http.Request) {
 	t.mu.Lock()
 	tr := t.transfers[from]
 	t.mu.Unlock()
-	var st progress
+	var st arrival
 	if tr != nil && tr.id == string(id) {
 		st = tr.takeOver()
 	}
@@ -341,13 +344,13 @@ func (t *Transport) serveReceived(w http.ResponseWriter, r *http.Request) {
 }
 
 // takeOver stops the request that feeds the transfer.
-func (tr *transfer) takeOver() progress {
+func (tr *transfer) takeOver() arrival {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	if !tr.done {
 		tr.await()
 	}
-	return progress{tr.received, tr.done}
+	return arrival{tr.received, tr.done}
 }
 
 // begin makes a context that ends with the Transport, and keeps Run from ending until done is called. False: it

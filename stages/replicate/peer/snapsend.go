@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -191,13 +192,13 @@ func (tr *outgoing) outdated() bool {
 	return ok && image.Outdated()
 }
 
-// progress is what the receiver has of a transfer: nothing when it does not know it.
-type progress struct {
+// arrival is what the receiver has of a transfer: nothing when it does not know it.
+type arrival struct {
 	Received int64
 	Done     bool // all, and handed to raft
 }
 
-func (tr *outgoing) ask(ctx context.Context) (st progress, err error) {
+func (tr *outgoing) ask(ctx context.Context) (st arrival, err error) {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	answer, err := tr.p.call(ctx, callSnapshot, []byte(tr.id))
@@ -205,10 +206,10 @@ func (tr *outgoing) ask(ctx context.Context) (st progress, err error) {
 		return st, err
 	}
 	if err := json.Unmarshal(answer, &st); err != nil {
-		return progress{}, fmt.Errorf("read snapshot progress: %w", err)
+		return arrival{}, fmt.Errorf("read snapshot progress: %w", err)
 	}
 	if st.Received < 0 || st.Received > tr.size {
-		return progress{}, fmt.Errorf("invalid snapshot progress: %d of %d bytes", st.Received, tr.size)
+		return arrival{}, fmt.Errorf("invalid snapshot progress: %d of %d bytes", st.Received, tr.size)
 	}
 	return st, nil
 }
@@ -240,12 +241,17 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 	}
 	reader, writer := io.Pipe()
 	r.Body, r.ContentLength = reader, -1
-	written := make(chan struct{})
+	written, body := make(chan struct{}), &firstWrite{w: writer, began: make(chan struct{})}
 	go func() {
 		defer close(written)
-		writer.CloseWithError(tr.write(writer, r, offset)) // nil ends the body
+		writer.CloseWithError(tr.write(body, r, offset)) // nil ends the body
 		go tr.watchReceiver(ctx, cancel)
 	}()
+	// A continuation first sums what has arrived, which can take longer than the receiver waits for a silent request.
+	select {
+	case <-body.began:
+	case <-written:
+	}
 	resp, err := tr.p.t.bulk.Do(r)
 	reader.CloseWithError(errStreamClosed) // an answer may come before the end of the body
 	<-written
@@ -268,6 +274,18 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 		return err
 	}
 	return nil
+}
+
+// firstWrite closes began before its first write.
+type firstWrite struct {
+	w     io.Writer
+	began chan struct{}
+	once  sync.Once
+}
+
+func (f *firstWrite) Write(p []byte) (int, error) {
+	f.once.Do(func() { close(f.began) })
+	return f.w.Write(p)
 }
 
 // write writes the body: the message unless it is a continuation, then the database.

@@ -50,7 +50,7 @@ func (w *Worker) take(ctx context.Context) (saved file, size int64, err error) {
 		if err != nil {
 			return "", err
 		}
-		facts, err := dbcheck.Check(ctx, temp.Name(), dbcheck.Options{Trailer: dbcheck.RequireTrailer})
+		facts, err := dbcheck.Check(ctx, temp.Name(), dbcheck.Options{Trailer: dbcheck.RequireTrailer, Log: w.env.Log})
 		if err != nil {
 			return "", err
 		}

@@ -59,7 +59,7 @@ func (c Config) download(ctx context.Context, log *bootstrap.Log, url string) (g
 	dir := snap.Open(snap.Config{
 		Disk: c.disk(), Path: c.Storage.SnapDir, CheckRoom: c.CheckRoom,
 		Check: func(path string, _ uint64) (err error) {
-			if got.Facts, err = dbcheck.Check(ctx, path, dbcheck.Options{}); err != nil {
+			if got.Facts, err = dbcheck.Check(ctx, path, dbcheck.Options{Log: c.Storage.Logger}); err != nil {
 				return err
 			}
 			return checkCopy(got.Facts, h, log.MemberID)

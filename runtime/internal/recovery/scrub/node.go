@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/progress"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/remote"
@@ -75,6 +76,7 @@ type Node struct {
 	host     Host
 	core     *core
 	expected expectation
+	loggedAt time.Time // of the last line about the progress of a pass
 }
 
 // NewNode returns the Node of the member id. seed must be random.
@@ -164,6 +166,7 @@ func (n *Node) step(now time.Time, input func(*situation)) {
 		n.expected.set(*out.expect)
 	}
 	n.record(out)
+	n.logProgress(now, out.answered)
 	if out.raise != "" {
 		n.cfg.Fence.Raise(out.raise, out.detail)
 	}
@@ -210,6 +213,17 @@ func (n *Node) deliver(now time.Time, messages []message) {
 		}
 		n.host.Send(m.To, encoded)
 	}
+}
+
+// logProgress says how far a long pass has come. r is nil unless this member has just checked a slice.
+func (n *Node) logProgress(now time.Time, r *report) {
+	began := n.core.status.passBegan
+	if r == nil || r.Digest.Next.Last == 0 || began.IsZero() ||
+		min(now.Sub(began), now.Sub(n.loggedAt)) < progress.Interval {
+		return
+	}
+	n.loggedAt = now
+	progress.Log(n.log, "scrubbing", r.Digest.Next.Revision, r.Digest.Next.Last, progress.Revisions, now.Sub(began))
 }
 
 // record logs and counts the effects.

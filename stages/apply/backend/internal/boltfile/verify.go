@@ -14,15 +14,19 @@ var ErrFreelist = errors.New("the list of free pages is invalid")
 // Verify checks every reachable page and the stored freelist, if there is one. bbolt can safely open a file that
 // passes. Verify reads each page at most once and needs one bit of memory per page.
 func (f *File) Verify() error {
-	v := verifier{file: f, used: make([]byte, f.pages/8+1)}
-	if err := v.bucket(f.Root()); err != nil {
-		return err
-	}
-	return v.freelist()
+	_, err := f.VerifyPages(nil)
+	return err
 }
 
-// ListNodes makes Verify call fn with each node of b: in key order, and a branch before its children.
-func (f *File) ListNodes(b Bucket, fn func(offset, size int64)) { f.listedRoot, f.list = b.root, fn }
+// VerifyPages is Verify, and also returns the pages that are reachable or belong to the stored freelist, as its storage
+// or its entries. checked, if not nil, receives the size of each as it is found, and can end the walk.
+func (f *File) VerifyPages(checked func(bytes int64) error) (PageSet, error) {
+	v := verifier{file: f, used: make([]byte, f.pages/8+1), checked: checked}
+	if err := v.bucket(f.Root()); err != nil {
+		return nil, err
+	}
+	return v.used, v.freelist()
+}
 
 // PageSet is a bit set of page numbers.
 type PageSet []byte
@@ -32,12 +36,12 @@ func (s PageSet) Has(id int64) bool { return s[id/8]&(1<<(id%8)) != 0 }
 
 // UsedPages checks every reachable page, as Verify does, and returns them with the pages of the stored freelist. meta
 // is the transaction's meta page. These are the pages that bbolt leaves unchanged while the transaction is open.
-func (f *File) UsedPages(meta []byte) (PageSet, error) {
+func (f *File) UsedPages(meta []byte, checked func(bytes int64) error) (PageSet, error) {
 	m := readMeta(meta, 0)
 	if m == nil {
 		return nil, pageError(0, "is not a valid meta page")
 	}
-	v := verifier{file: f, used: make([]byte, f.pages/8+1)}
+	v := verifier{file: f, used: make([]byte, f.pages/8+1), checked: checked}
 	if err := v.bucket(f.Root()); err != nil || m.freelist == noFreelist {
 		return v.used, err
 	}
@@ -49,8 +53,9 @@ func (f *File) UsedPages(meta []byte) (PageSet, error) {
 }
 
 type verifier struct {
-	file *File
-	used PageSet
+	file    *File
+	used    PageSet
+	checked func(bytes int64) error // may be nil
 }
 
 // claim marks the pages that hold size bytes, starting at page first.
@@ -60,6 +65,9 @@ func (v *verifier) claim(first uint64, size int) error {
 			return pageError(id, "is referenced twice")
 		}
 		v.used[id/8] |= 1 << (id % 8)
+	}
+	if v.checked != nil {
+		return v.checked(int64(size))
 	}
 	return nil
 }
@@ -75,9 +83,6 @@ func (v *verifier) bucket(b Bucket) error {
 func (v *verifier) subtree(n node, of Bucket) (err error) {
 	if n.id != 0 {
 		err = v.claim(n.id, len(n.data))
-		if f := v.file; f.list != nil && of.root == f.listedRoot {
-			f.list(int64(n.id*f.pageBytes), int64(len(n.data)))
-		}
 	}
 	if err == nil {
 		err = of.checkKinds(&n)
