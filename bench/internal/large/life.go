@@ -90,7 +90,7 @@ func (c *comparison) life(ctx context.Context, o lifeOptions) error {
 			err = errors.Join(err, fmt.Errorf("%s: %w", servers[i].Name, runErr))
 		}
 	}
-	if runs := c.results.Runs; len(runs) == 2 {
+	if runs := c.results.Runs; len(runs) == 2 && len(shared(runs[0], runs[1]).Figures) > 0 {
 		c.out.Linef("\nThe steps that both servers completed\n")
 		c.out.Table(ratios([]run{shared(runs[0], runs[1]), shared(runs[1], runs[0])}))
 	}
