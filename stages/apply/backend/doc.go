@@ -64,8 +64,8 @@
 //
 // A start reads the file once, in order, into a second mapping that it keeps until the index is loaded. Pages that
 // have been read stay mapped. They are page cache either way, and a kernel that reclaims idle cache spares mapped pages.
-// A file that does not fit in the page cache is read twice, for the check and for the index. bbolt would read it three
-// more times to find the free pages, so it is given those that the check has found: see openWithStandIn.
+// A file that does not fit in the page cache is read twice if PrepareRestart stored its freelist, and otherwise four or
+// five times: see walkOrder.
 //
 // A new file is built under a temporary name and linked into place, so an empty file is never ours and is
 // refused: taking it for a new database would hide that the old one was lost.

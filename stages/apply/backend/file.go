@@ -132,12 +132,13 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 			pages.release(0)
 		}
 	}()
-	size, standIn, err := lockAndCheck(h, cfg.Logger, pages)
+	var walk walkOrder
+	size, err := lockAndCheck(h, cfg.Logger, pages, &walk)
 	if err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
 	options := cfg.boltOptions(max(size, like))
-	db, h, err := openChecked(h, size, standIn, *options, cfg.Logger)
+	db, err := openChecked(h, walk, *options, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -151,23 +152,11 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 	return f, nil
 }
 
-// openChecked hands h over to bbolt, by way of standIn unless that is nil. It returns the handle that bbolt uses.
-func openChecked(
-	h *os.File, size int64, standIn []byte, options bolt.Options, log *zap.Logger,
-) (*bolt.DB, *os.File, error) {
-	if standIn != nil {
-		db, handle, err := openWithStandIn(h, size, standIn, options)
-		if err == nil {
-			return db, handle, nil
-		}
-		log.Info("reading the database again to rebuild its freelist", zap.String("path", h.Name()), zap.Error(err))
-	}
-	db, err := openBolt(h, options)
-	return db, h, err
-}
-
-// openBolt hands h over to bbolt. An error closes h.
-func openBolt(h *os.File, options bolt.Options) (db *bolt.DB, err error) {
+// openChecked hands h over to bbolt, and reads ahead of its walks. An error closes h.
+func openChecked(h *os.File, walk walkOrder, options bolt.Options, log *zap.Logger) (db *bolt.DB, err error) {
+	step := progress.Begin(log, "finding the database's free pages", walk.bytes(), progress.Bytes)
+	defer step.End()
+	defer walk.start(h, step)()
 	defer func() {
 		if p := recover(); p != nil { // bbolt's answer to a broken page
 			db, err = nil, errors.Join(fmt.Errorf("bbolt: %v", p), h.Close())
@@ -196,42 +185,41 @@ func lock(h *os.File, log *zap.Logger) error {
 	}
 }
 
-// lockAndCheck takes the lock of the file, loads pages and returns the file's size. It passes a whole database, and an
-// empty file only if it is a temporary one, ours to fill. standIn is for openWithStandIn, and nil if the file is small
-// or has a stored freelist.
-func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded) (size int64, standIn []byte, err error) {
+// lockAndCheck takes the lock of the file, and returns its size. It passes a whole database, and an empty file only if
+// it is a temporary one, ours to fill. It loads pages if the file fits in the page cache, and otherwise fills walk.
+func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded, walk *walkOrder) (size int64, err error) {
 	if err := lock(h, log); err != nil {
-		return 0, nil, err
+		return 0, err
 	}
 	mine, err := h.Stat()
 	if err != nil {
-		return 0, nil, err
+		return 0, err
 	}
 	named, err := os.Stat(h.Name())
 	if err != nil || !os.SameFile(mine, named) {
-		return 0, nil, errReplaced
+		return 0, errReplaced
 	}
 	if mine.Size() == 0 {
 		if temp, _ := filepath.Match(tempPattern, filepath.Base(h.Name())); temp {
-			return 0, nil, nil
+			return 0, nil
 		}
 	}
 	data := dataBytes(h, mine.Size())
-	if fitsInCache(data) {
+	fits := fitsInCache(data)
+	if fits {
 		pages.load(h, data, log)
 	} else {
 		pages.loadFront(h, data, log)
 	}
 	step := progress.Begin(log, checkingPages, data, progress.Bytes)
 	defer step.End()
-	err = inspect(h, func(tree *boltfile.File) error {
-		used, err := verifyPages(tree, step)
-		if err == nil && data >= freelistFileBytesMin && !tree.HasFreelist() {
-			standIn = tree.StandIn(used)
+	return mine.Size(), inspect(h, func(tree *boltfile.File) error {
+		records, err := tree.Bucket([]byte(Key.String()))
+		if err == nil && !fits && !tree.HasFreelist() { // verifyPages reports the error
+			tree.ListNodes(records, walk.add)
 		}
-		return err
+		return verifyPages(tree, step)
 	})
-	return mine.Size(), standIn, err
 }
 
 // boltOptions returns the options of contract 4.5 for a file of size bytes.

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// freelistFileBytesMin is the least data for which the freelist is stored, or given to bbolt at a start. Below it,
-	// bbolt's walks take about as long as the commit.
+	// freelistFileBytesMin is the least data for which the freelist is stored. Below it, bbolt's walks take about as
+	// long as the commit.
 	freelistFileBytesMin = 32 << 20
 	// freelistSlackPages covers the root and bucket meta, which the commit rewrites.
 	freelistSlackPages = 64
@@ -23,9 +23,8 @@ type storeFreelist struct{ done chan<- error }
 
 func (storeFreelist) isMessage() {}
 
-// PrepareRestart stores bbolt's freelist in a large file, which saves three walks over all pages if the next start is
-// one of etcd or an earlier release, or cannot use openWithStandIn. Call it just before Close, because any later commit
-// drops the list, also one by etcd.
+// PrepareRestart stores bbolt's freelist in a large file, which saves the next Open three walks over all pages. Call it
+// just before Close, because any later commit drops the list, also one by etcd.
 //
 // A commit that is skipped or fails is only logged: the file stays valid without it. If ctx ends first, the writer may
 // still be waiting for the disk, and so would Close.

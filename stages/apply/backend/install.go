@@ -74,8 +74,7 @@ func (cfg Config) IndexOf(path string) (index uint64, err error) {
 	return indexOf(path, func(tree *boltfile.File) error {
 		step := progress.Begin(cfg.Logger, checkingPages, int64(len(tree.Bytes())), progress.Bytes)
 		defer step.End()
-		_, err := verifyPages(tree, step)
-		return err
+		return verifyPages(tree, step)
 	})
 }
 

@@ -22,8 +22,8 @@ const preloadTime = 10 * time.Second
 // secondMappingMax is in bytes. A 32-bit process needs its addresses for bbolt's mapping.
 const secondMappingMax = math.MaxInt / 8
 
-// preloaded is a second mapping of a file that has just been opened. The check and the index each walk all pages,
-// and a kernel that reclaims idle cache would drop them in between unless they are mapped.
+// preloaded is a second mapping of a file that has just been opened. The check, bbolt and the index each walk all
+// pages, and a kernel that reclaims idle cache would drop them in between unless they are mapped.
 type preloaded struct {
 	mu    sync.Mutex // the writer and whoever closes the file release it
 	data  []byte

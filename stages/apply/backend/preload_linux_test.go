@@ -101,6 +101,6 @@ func TestRefusedStartLeavesTheFileUnmappedAndUnlocked(t *testing.T) {
 }
 
 func checkAndLoad(h *os.File, pages *preloaded) error {
-	_, _, err := lockAndCheck(h, zap.NewNop(), pages)
+	_, err := lockAndCheck(h, zap.NewNop(), pages, new(walkOrder))
 	return err
 }

@@ -50,24 +50,21 @@ func inspect(h *os.File, fn func(*boltfile.File) error) (err error) {
 }
 
 // verify checks all pages, the set of buckets and the checksum.
-func verify(tree *boltfile.File) error {
-	_, err := verifyPages(tree, nil)
-	return err
-}
+func verify(tree *boltfile.File) error { return verifyPages(tree, nil) }
 
 // checkingPages is the name of that step in the log.
 const checkingPages = "checking the database's pages"
 
-// verifyPages is verify with progress, and with the result of boltfile's VerifyPages.
-func verifyPages(tree *boltfile.File, step *progress.Step) (boltfile.PageSet, error) {
-	used, err := tree.VerifyPages(func(bytes int64) error {
+// verifyPages is verify with progress.
+func verifyPages(tree *boltfile.File, step *progress.Step) error {
+	err := tree.VerifyPages(func(bytes int64) error {
 		step.Add(bytes)
 		return nil
 	})
 	if err != nil && !errors.Is(err, ErrFreelist) {
-		return nil, err
+		return err
 	}
-	return used, cmp.Or(verifyContent(tree), err)
+	return cmp.Or(verifyContent(tree), err)
 }
 
 func verifyContent(tree *boltfile.File) error {

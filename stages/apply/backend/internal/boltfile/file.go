@@ -38,6 +38,8 @@ type File struct {
 	txID                             uint64
 	observe                          func(bytes int) error    // nil unless Observe was called
 	request                          func(offset, size int64) // nil unless ReadAhead was called
+	list                             func(offset, size int64) // nil unless ListNodes was called
+	listedRoot                       uint64
 }
 
 // Open returns the newest transaction in data that has a valid meta page, which is the one bbolt uses.

@@ -13,20 +13,19 @@ var ErrFreelist = errors.New("the list of free pages is invalid")
 
 // Verify checks every reachable page and the stored freelist, if there is one. bbolt can safely open a file that
 // passes. Verify reads each page at most once and needs one bit of memory per page.
-func (f *File) Verify() error {
-	_, err := f.VerifyPages(nil)
-	return err
-}
+func (f *File) Verify() error { return f.VerifyPages(nil) }
 
-// VerifyPages is Verify, and also returns the pages that are reachable or belong to the stored freelist, as its storage
-// or its entries. checked, if not nil, receives the size of each as it is found, and can end the walk.
-func (f *File) VerifyPages(checked func(bytes int64) error) (PageSet, error) {
+// VerifyPages is Verify with progress. checked, if not nil, receives the size of each node, and can end the walk.
+func (f *File) VerifyPages(checked func(bytes int64) error) error {
 	v := verifier{file: f, used: make([]byte, f.pages/8+1), checked: checked}
 	if err := v.bucket(f.Root()); err != nil {
-		return nil, err
+		return err
 	}
-	return v.used, v.freelist()
+	return v.freelist()
 }
+
+// ListNodes makes Verify call fn with each node of b: in key order, and a branch before its children.
+func (f *File) ListNodes(b Bucket, fn func(offset, size int64)) { f.listedRoot, f.list = b.root, fn }
 
 // PageSet is a bit set of page numbers.
 type PageSet []byte
@@ -83,6 +82,9 @@ func (v *verifier) bucket(b Bucket) error {
 func (v *verifier) subtree(n node, of Bucket) (err error) {
 	if n.id != 0 {
 		err = v.claim(n.id, len(n.data))
+		if f := v.file; f.list != nil && of.root == f.listedRoot {
+			f.list(int64(n.id*f.pageBytes), int64(len(n.data)))
+		}
 	}
 	if err == nil {
 		err = of.checkKinds(&n)
