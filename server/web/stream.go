@@ -21,6 +21,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/calls"
+	"sluice/server/internal/unserved"
 	"sluice/server/web/internal/wholeline"
 )
 
@@ -94,6 +96,9 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 		go func() {
 			defer close(sent)
 			err := sendAll(stream, requests, first)
+			if err != nil && !requests.cutOff {
+				unserved.CountMessage(ctx, cmp.Or(calls.ReasonOf(status.Convert(err).Message()), calls.Malformed))
+			}
 			if err != nil && end == endsWithClient {
 				cancel(err)
 				return
@@ -122,6 +127,7 @@ type messages struct {
 	decoder        *json.Decoder // of this
 	left, bytesMax int64         // that may be read until the next message
 	ended          atomic.Bool   // the body has returned io.EOF
+	cutOff         bool          // it has returned another error, as when the client has gone
 }
 
 func newMessages(body io.Reader, bytesMax int64, codec *requestCodec) *messages {
@@ -138,6 +144,7 @@ func (m *messages) Read(p []byte) (int, error) {
 	n, err := m.body.Read(p[:min(int64(len(p)), m.left)])
 	m.left -= int64(n)
 	m.ended.Store(errors.Is(err, io.EOF))
+	m.cutOff = err != nil && !errors.Is(err, io.EOF)
 	return n, err
 }
 

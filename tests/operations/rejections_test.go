@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"net"
@@ -88,8 +89,9 @@ func postForError(t *testing.T, client *http.Client, url, body string) error {
 	if err != nil {
 		return err
 	}
-	check(t, response.Body.Close())
-	if response.StatusCode != http.StatusOK {
+	lines, err := io.ReadAll(response.Body)
+	check(t, errors.Join(err, response.Body.Close()))
+	if response.StatusCode != http.StatusOK || strings.Contains(string(lines), `{"error":`) {
 		return errors.New(response.Status)
 	}
 	return nil
@@ -151,6 +153,7 @@ func clientMistakes(t *testing.T, d *process.Daemon) []clientMistake {
 		{calls.Malformed, invoke(pb.Auth_UserGet_FullMethodName)},
 		{calls.Malformed, post("/v3/kv/put", "{")},
 		{calls.Malformed, post("/v3/watch", "")},
+		{calls.Malformed, post("/v3/watch", `{"progress_request": {}} ]`)},
 		{calls.UnknownMethod, invoke("/etcdserverpb.KV/permission denied")},
 		{calls.UnknownMethod, post("/v3alpha/kv/put", "{}")},
 		{calls.WrongScheme, func() error {

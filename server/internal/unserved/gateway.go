@@ -13,8 +13,9 @@ import (
 
 type requestKey struct{}
 
-// request is the state of a JSON request. Only its handler's goroutine uses it.
+// request is the state of a JSON request. Only its handler's goroutine changes it.
 type request struct {
+	tracer    *tracing.Tracer
 	reason    calls.Reason
 	forwarded bool // it has become a gRPC call
 }
@@ -26,7 +27,7 @@ func Gateway(tracer *tracing.Tracer, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		state := &request{reason: calls.UnknownMethod}
+		state := &request{tracer: tracer, reason: calls.UnknownMethod}
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), requestKey{}, state)))
 		if !state.forwarded {
 			tracer.CountUnserved(state.reason)
@@ -38,6 +39,13 @@ func Gateway(tracer *tracing.Tracer, next http.Handler) http.Handler {
 func Explain(ctx context.Context, reason calls.Reason) {
 	if state, ok := ctx.Value(requestKey{}).(*request); ok {
 		state.reason = reason
+	}
+}
+
+// CountMessage counts a rejected message in a JSON stream whose call has begun.
+func CountMessage(ctx context.Context, reason calls.Reason) {
+	if state, ok := ctx.Value(requestKey{}).(*request); ok {
+		state.tracer.CountUnserved(reason)
 	}
 }
 
