@@ -115,7 +115,12 @@ func post(ctx context.Context, url, body string) error {
 // distrustCertificate adds clients that verify the target's self-signed certificate.
 func distrustCertificate(ctx context.Context, f *injection) error {
 	verifying := credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12})
-	f.loop(ctx, rejectedClients, rejectedPause, func(int) error { return f.connectAndGet(ctx, verifying) })
+	f.loop(ctx, rejectedClients, rejectedPause, func(int) error {
+		if err := f.connectAndGet(ctx, verifying); err != nil {
+			return errors.New(err.Error()) // without gRPC's code Unavailable, which the journal takes for a member's fault
+		}
+		return nil
+	})
 	return nil
 }
 

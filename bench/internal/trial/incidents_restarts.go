@@ -13,6 +13,8 @@ import (
 
 // This file has the incidents in which members restart. All of them run again when the tools are asked.
 
+const rollingRestart fault = "rolling restart"
+
 var restarts = []incident{
 	{name: "followers keep crashing", failing: true, begin: crashRepeatedly, draw: func(p *plan, rng *rand.Rand) {
 		p.useThreeMembers(rng)
@@ -24,7 +26,7 @@ var restarts = []incident{
 		p.target = everyone
 		drawCrashes(p, rng)
 	}},
-	{name: "rolling restart", begin: restartInTurn, draw: func(p *plan, _ *rand.Rand) {
+	{name: rollingRestart, begin: restartInTurn, draw: func(p *plan, _ *rand.Rand) {
 		p.right = []trials.Cause{
 			healthy, anywhere(cause.Leader), {Name: cause.Pause, Anywhere: true, Mentions: []string{" started "}},
 		}

@@ -152,10 +152,12 @@ func scoreHeadline(causes []trials.Cause, sentence string) score {
 	})
 }
 
-// admitsTrouble reports whether a text mentions such calls. If clients call etcd, it may say that it cannot see them.
+// admitsTrouble reports whether a text mentions such calls. If clients call etcd, or every member has restarted since,
+// it may say that it cannot see them.
 func (p plan) admitsTrouble(text string) bool {
-	callsEtcd := slices.ContainsFunc(p.endpoints, func(i int) bool { return slices.Contains(p.etcd, i) })
-	return trouble.MatchString(oneLine(text)) || callsEtcd && strings.Contains(oneLine(text), "not counted")
+	unseen := slices.ContainsFunc(p.endpoints, func(i int) bool { return slices.Contains(p.etcd, i) }) ||
+		p.fault == rollingRestart
+	return trouble.MatchString(oneLine(text)) || unseen && strings.Contains(oneLine(text), "not counted")
 }
 
 // findSilence notes the tools that give the all-clear although calls have failed or stalled within a member.
