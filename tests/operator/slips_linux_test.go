@@ -149,6 +149,10 @@ func (o *operator) unmount(m *machine) func() {
 	o.check(os.Rename(m.Dir, m.Dir+".volume"))
 	o.start(m)
 	return func() {
+		if len(o.withRole("voter")) == 1 && m.role == "voter" && m.status(o.ctx).Cluster == o.home {
+			o.check(os.RemoveAll(m.Dir + ".volume")) // m has rejoined, and the others have left: only it has the data
+			return
+		}
 		o.load.pause()
 		o.stop(m)
 		o.wipe(m)

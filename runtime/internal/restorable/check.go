@@ -70,6 +70,7 @@ func (c *Check) Run(ctx context.Context) error {
 	for {
 		began := time.Now()
 		reason, known := c.look(calls)
+		slowPause := min(costFactor*time.Since(began), slowPauseMax)
 		// A reason must show twice in a row, because a listing is not atomic, and a new timeline has no base at first.
 		switch {
 		case !known:
@@ -77,6 +78,8 @@ func (c *Check) Run(ctx context.Context) error {
 			c.Env.Conditions.Clear(conditionSource)
 		case previous != "":
 			c.report(reason)
+		default:
+			slowPause = 0 // the status says OK until the next listing has confirmed the reason
 		}
 		if known && (reason == "") != (previous == "") {
 			pause = pauseMin
@@ -87,7 +90,7 @@ func (c *Check) Run(ctx context.Context) error {
 		if left := time.Until(c.awaited.due); left > 0 {
 			pause = min(pause, max(left, pauseMin))
 		}
-		if err := worker.Sleep(ctx, c.Env, max(pause, min(costFactor*time.Since(began), slowPauseMax))); err != nil {
+		if err := worker.Sleep(ctx, c.Env, max(pause, slowPause)); err != nil {
 			return err
 		}
 		pause = min(2*pause, pauseMax)

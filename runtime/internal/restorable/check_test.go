@@ -208,6 +208,18 @@ func TestListingThatHangsIsAFindingUntilItEnds(t *testing.T) {
 	})
 }
 
+func TestSlowListingDoesNotDelayTheConfirmationOfARival(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const took = 2 * time.Second
+		c := startCheck(t)
+		c.after(pauseMin/2, func() {})
+		finding, _ := c.after(2*(pauseMin+took), func() { c.states, c.took = []saved.State{file(0, 3e12)}, took })
+		if finding == "" {
+			t.Error("the rival is not reported")
+		}
+	})
+}
+
 func TestOneOddListingIsNoFinding(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startCheck(t)
