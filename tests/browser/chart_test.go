@@ -41,11 +41,11 @@ func TestChartKeepsABoundedHistoryOfAllCalls(t *testing.T) {
 		}
 	}
 	const latest = `byID("chart-p50").textContent + ", " + byID("chart-p99").textContent`
-	check("calls of 8 to 16 ms", `poll(14, 100);`+latest, "12 ms, 16 ms")
-	check("earlier calls do not count", `poll(17, 100);`+latest, "98 ms, 130 ms")
+	check("calls of 8 to 16 ms", `poll(14, 100);`+latest, "~12 ms, ~16 ms")
+	check("earlier calls do not count", `poll(17, 100);`+latest, "~98 ms, ~130 ms")
 	check("a second without calls", `poll(17, 0);`+latest, "–, –")
 	check("a restarted member", `cluster = structuredClone(cluster);
-		cluster.members[0].figures.latencies.fill(0); poll(11, 100);`+latest, "1.5 ms, 2.0 ms")
+		cluster.members[0].figures.latencies.fill(0); poll(11, 100);`+latest, "~1.5 ms, ~2.0 ms")
 	check("the line has a gap", `String(document.querySelector("#chart .p99").getAttribute("d").match(/M/g))`, "M,M")
 	check("a lasting finding has one mark", `cluster.findings = [{ kind: "slow", level: "warn", text: "Slow." }];
 		poll(11, 0); poll(11, 0); cluster.term++; poll(11, 0);

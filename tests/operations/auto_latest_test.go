@@ -134,7 +134,7 @@ func TestLatestWaitsWhileTheArchiveIsInDoubt(t *testing.T) {
 	restartEmpty(latest, identity)
 	page := awaitReadyz(t, d, "either of two states")
 
-	settings := regexp.MustCompile(`revision 3 \((\S+) --initial-restore-flags=(\S+)\)`).FindStringSubmatch(page)
+	settings := regexp.MustCompile(`revision 3 \((\S+) and with (\S+) added to`).FindStringSubmatch(page)
 	if settings == nil {
 		t.Fatalf("no settings in %s", page)
 	}

@@ -200,7 +200,7 @@ type state struct {
 }
 
 var statePattern = regexp.MustCompile(`revision (\d+) of \S+Z (?:in the timeline |in the backup |` +
-	`\(--initial-restore=(?:\S+ --initial-restore-flags=--timeline=)?)(?:(v1-[\w.-]*\w)|(\S+\.db))`)
+	`\(--initial-restore=(?:\S+ and with --timeline=)?)(?:(v1-[\w.-]*\w)|(\S+\.db))`)
 
 func statesIn(text string) (states []state) {
 	for _, match := range statePattern.FindAllStringSubmatch(text, -1) {
