@@ -27,7 +27,8 @@ function updateAdvice({ advice, findings, calls }, token) {
   const evidence = advice.evidence.filter((text) => !findings.some((f) => f.text === text))
     .map((text) => (text === advice.culprit && culprit.text) || text);
   mark(panel, "data-bottleneck", advice.bottleneck);
-  put(byID("advice-summary"), advice.finding && advice.headline ? advice.summary.slice(advice.summary.lastIndexOf(advice.headline)) : advice.summary);
+  const afterFinding = () => (advice.headline ? advice.summary.slice(advice.summary.lastIndexOf(advice.headline)) : calls.text);
+  put(byID("advice-summary"), advice.finding ? afterFinding() : advice.summary);
   byID("advice-evidence").replaceChildren(...evidence.map((text) => make("li", {}, text)));
   showTrace(advice.slowest_trace);
   const steps = (advice.steps || []).map((s) => "# on the machine or in the container of " + s.members.join(", ") + "\n" + s.command);
