@@ -33,7 +33,9 @@ func (c *core) ready() {
 		if c.wantedFor == 0 {
 			c.wantedAt = c.log.applied
 		}
-		c.wantedFor = c.set.ElectionTicks // raft asks at every heartbeat, as long as it needs one
+		// Raft asks again at each response of the follower. A large snapshot takes minutes to create, and would be
+		// useless if a short silence released the log that follows it.
+		c.wantedFor = silenceElections * c.set.ElectionTicks
 	}
 	c.seek()
 }

@@ -115,3 +115,24 @@ func TestSnapshotThatTookLongToCreateMayTakeLongToInstall(t *testing.T) {
 	s.tick(110 * election)
 	s.checkNothingKept(index)
 }
+
+func TestSnapshotOutlastsAShortSilenceDuringItsCreation(t *testing.T) {
+	s := newSnapshotScene(t)
+	l, f := s.leader, s.follower
+	s.loseSnapshots = false
+	for l.wants = false; !l.wants; {
+		s.tick(1)
+	}
+	begun := l.snapshot(l.index)
+	s.isolate(f.c.set.ID)
+	s.tick(5 * l.c.set.ElectionTicks)
+	s.write(l, 200)
+	s.heal()
+	s.tick(2)
+	l.c.offered(begun)
+	s.run()
+	s.tick(l.c.set.ElectionTicks)
+	if has, want := f.c.log.last(), l.c.log.last(); has != want {
+		t.Errorf("the follower is at %d of %d; the log is kept after %d", has, want, l.c.log.past.index)
+	}
+}
