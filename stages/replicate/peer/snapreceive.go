@@ -300,10 +300,10 @@ func (tr *transfer) broken(r *http.Request, why error) error {
 	return why
 }
 
-// await has nobody feed the transfer, for SnapshotKeep at most. Called with mu held.
+// await leaves the transfer without a request, and abandons it SnapshotKeep after the last call. The caller holds mu.
 func (tr *transfer) await() {
 	tr.owner = nil
-	if tr.idle == nil {
+	if tr.idle == nil || tr.idle.Stop() {
 		tr.idle = time.AfterFunc(tr.t.cfg.SnapshotKeep, func() { tr.abandon(errAbandoned) })
 	}
 }

@@ -247,11 +247,7 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 		writer.CloseWithError(tr.write(body, r, offset)) // nil ends the body
 		go tr.watchReceiver(ctx, cancel)
 	}()
-	// A continuation first sums what has arrived, which can take longer than the receiver waits for a silent request.
-	select {
-	case <-body.began:
-	case <-written:
-	}
+	tr.awaitBody(ctx, offset, body.began, written)
 	resp, err := tr.p.t.bulk.Do(r)
 	reader.CloseWithError(errStreamClosed) // an answer may come before the end of the body
 	<-written
@@ -276,6 +272,25 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 	return nil
 }
 
+// awaitBody returns once the body has its first byte or has ended. A continuation first sums what has arrived. That
+// can take longer than the receiver waits for a silent request, and even than it keeps a transfer that nobody asks for.
+func (tr *outgoing) awaitBody(ctx context.Context, offset int64, began, ended <-chan struct{}) {
+	for {
+		var remind <-chan time.Time
+		if offset > 0 {
+			remind = time.After(min(tr.p.t.cfg.SnapshotKeep/4, snapshotStall))
+		}
+		select {
+		case <-began:
+			return
+		case <-ended:
+			return
+		case <-remind:
+			_, _ = tr.ask(ctx) // the request that follows shows whether the receiver has waited
+		}
+	}
+}
+
 // firstWrite closes began before its first write.
 type firstWrite struct {
 	w     io.Writer
@@ -290,7 +305,7 @@ func (f *firstWrite) Write(p []byte) (int, error) {
 
 // write writes the body: the message unless it is a continuation, then the database.
 func (tr *outgoing) write(w io.Writer, r *http.Request, offset int64) error {
-	out := &counted{w: w, skip: offset, sum: crc32.New(castagnoli)}
+	out := &counted{ctx: r.Context(), w: w, skip: offset, sum: crc32.New(castagnoli)}
 	if offset == 0 {
 		var head gather
 		head.flat = true
@@ -316,6 +331,7 @@ func (tr *outgoing) write(w io.Writer, r *http.Request, offset int64) error {
 
 // counted sums all that is written to it and passes on what lies behind skip.
 type counted struct {
+	ctx  context.Context // ends the skipping, during which no write can fail
 	w    io.Writer
 	skip int64
 	n    int64
@@ -327,7 +343,7 @@ func (c *counted) Write(p []byte) (int, error) {
 	before := min(max(0, c.skip-c.n), int64(len(p)))
 	if before == int64(len(p)) {
 		c.n += before
-		return len(p), nil
+		return len(p), context.Cause(c.ctx)
 	}
 	n, err := c.w.Write(p[before:])
 	n += int(before)

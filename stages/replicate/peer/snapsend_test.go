@@ -2,6 +2,9 @@ package peer
 
 import (
 	"bytes"
+	"context"
+	"errors"
+	"hash/crc32"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -89,6 +92,15 @@ func TestResumedSnapshotIsPostedOnlyOnceItsStartHasBeenSkipped(t *testing.T) {
 			serve.ServeHTTP(w, r)
 		})
 	})
+	sendBrokenSnapshot(t, a, b)
+	if skipped.Load() != 1 {
+		t.Error("the request came before the start was skipped")
+	}
+}
+
+// sendBrokenSnapshot sends a snapshot whose first request breaks, and waits until b has all of it.
+func sendBrokenSnapshot(t *testing.T, a, b *node) {
+	t.Helper()
 	way := newDoor(t, b.server.Listener.Addr().String())
 	a.SetMembership(Membership{Members: []Member{{ID: 0xb, URLs: []string{way.url()}}}})
 	b.SetMembership(Membership{Members: []Member{a.member()}})
@@ -98,7 +110,35 @@ func TestResumedSnapshotIsPostedOnlyOnceItsStartHasBeenSkipped(t *testing.T) {
 	way.cutAfter(2 << 20)
 	a.Send(0xb, list(msgSnap(0xa, 0xb, 9)))
 	a.inbox.event(t, "delivery", func(in Input) bool { return in.Snapshot == SnapshotDelivered })
-	if skipped.Load() != 1 || !bytes.Equal(b.files.get(9), data) {
-		t.Errorf("skipped first: %t; received %d of %d bytes", skipped.Load() == 1, len(b.files.get(9)), len(data))
+	if got := b.files.get(9); !bytes.Equal(got, data) {
+		t.Errorf("received %d of %d bytes", len(got), len(data))
+	}
+}
+
+func TestReceiverKeepsATransferWhileTheSenderSkipsItsStart(t *testing.T) {
+	t.Parallel()
+	const keep = 3 * time.Second
+	var readings atomic.Int32
+	a := newNode(t, 0xa, func(c *Config, _ *httptest.Server) {
+		c.SnapshotKeep = keep
+		c.Images = hookedImages{c.Images, func() {
+			if readings.Add(1) == 2 {
+				time.Sleep(keep + time.Second)
+			}
+		}}
+	})
+	b := newNode(t, 0xb, func(c *Config, _ *httptest.Server) { c.SnapshotKeep = keep })
+	sendBrokenSnapshot(t, a, b)
+	if n := readings.Load(); n != 2 {
+		t.Errorf("the database was read %d times, so the transfer began again", n)
+	}
+}
+
+func TestSkippingEndsWithTheRequest(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	out := &counted{ctx: ctx, w: io.Discard, skip: 100, sum: crc32.New(castagnoli)}
+	if _, err := out.Write(make([]byte, 10)); !errors.Is(err, context.Canceled) {
+		t.Errorf("the write gives %v", err)
 	}
 }
