@@ -133,7 +133,7 @@ func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*p
 	}
 	v := s.m.View()
 	defer v.Release()
-	hash, compact, at, err := v.KV.HashKV(r.Revision)
+	hash, compact, at, err := v.KV.HashKVContext(ctx, r.Revision)
 	if err != nil {
 		return nil, err
 	}

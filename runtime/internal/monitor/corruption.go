@@ -64,9 +64,14 @@ type peerHash struct {
 	err  error
 }
 
-// peerHashes requests the hash at rev from all members in list.
-func (m *Corruption) peerHashes(ctx context.Context, list []members.Member, rev int64) []peerHash {
-	return remote.FanOut(ctx, list, m.env.RequestTimeout, func(ctx context.Context, p members.Member) peerHash {
+// peerScanFactor is how many times longer than this member a peer may take to hash the same data.
+const peerScanFactor = 3
+
+// peerHashes requests the hash at rev from all members in list. scan is the time that this member took to compute it,
+// or 0 if the peers get only the request timeout.
+func (m *Corruption) peerHashes(ctx context.Context, list []members.Member, rev int64, scan time.Duration) []peerHash {
+	timeout := m.env.RequestTimeout + peerScanFactor*scan
+	return remote.FanOut(ctx, list, timeout, func(ctx context.Context, p members.Member) peerHash {
 		hash, err := m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
 		return peerHash{id: p.ID, hash: hash, err: err}
 	})
@@ -77,13 +82,23 @@ func (m *Corruption) others() []members.Member {
 }
 
 // ownHash returns this member's hash at its current revision.
-func (m *Corruption) ownHash() (remote.Hash, error) {
+func (m *Corruption) ownHash(ctx context.Context) (remote.Hash, error) {
 	view := m.cfg.Store.View()
 	defer view.Release()
-	hash, compact, at, err := view.KV.HashKV(0)
+	hash, compact, at, err := view.KV.HashKVContext(ctx, 0)
 	return remote.Hash{
 		Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash,
 	}, err
+}
+
+// allHashes returns this member's hash at its current revision, and those of all peers at that revision.
+func (m *Corruption) allHashes(ctx context.Context) (remote.Hash, []peerHash, error) {
+	began := time.Now()
+	own, err := m.ownHash(ctx)
+	if err != nil {
+		return own, nil, err
+	}
+	return own, m.peerHashes(ctx, m.others(), own.HashRevision, time.Since(began)), nil
 }
 
 // CheckInitial compares hashes at this member's revision before it starts serving. A peer that is unreachable or
@@ -94,11 +109,11 @@ func (m *Corruption) ownHash() (remote.Hash, error) {
 func (m *Corruption) CheckInitial(ctx context.Context) error {
 	m.env.Log.Info("starting initial corruption check", zap.String("local-member-id", remote.Hex(m.env.ID)),
 		zap.Duration("timeout", m.env.RequestTimeout))
-	own, err := m.ownHash()
+	own, err := m.ownHash(context.WithoutCancel(ctx)) // a stop is no failure of the check
 	if err != nil {
 		return fmt.Errorf("%s failed to fetch hash: %w", remote.Hex(m.env.ID), err)
 	}
-	peers := m.peerHashes(ctx, m.others(), own.HashRevision)
+	peers := m.peerHashes(ctx, m.others(), own.HashRevision, 0) // the start waits no longer than etcd's
 	for _, p := range peers {
 		fields := []zap.Field{
 			zap.String("local-member-id", remote.Hex(m.env.ID)), zap.Int64("local-member-revision", own.HashRevision),
@@ -181,11 +196,11 @@ func mostCommon(own remote.Hash, peers []peerHash) bool {
 
 // AllAgree reports whether every other member could be compared and has this member's hash.
 func (m *Corruption) AllAgree(ctx context.Context) bool {
-	own, err := m.ownHash()
+	own, peers, err := m.allHashes(ctx)
 	if err != nil {
 		return false
 	}
-	corrupt, complete := compareHashes(m.env.ID, own, m.peerHashes(ctx, m.others(), own.HashRevision))
+	corrupt, complete := compareHashes(m.env.ID, own, peers)
 	return complete && len(corrupt) == 0
 }
 
@@ -204,20 +219,22 @@ func (m *Corruption) Run(ctx context.Context) error {
 	defer stop()
 	compactions, stopCompactions := every(m.cfg.CompactionInterval, "compaction")
 	defer stopCompactions()
+	running, cancel := worker.UntilStop(ctx, m.env)
+	defer cancel()
 	checked := int64(0) // the newest compaction that all members agreed on
 	for {
 		var err error
 		select {
 		case <-periodic:
-			err = m.Check(ctx)
+			err = m.Check(running)
 		case <-compactions:
-			checked, err = m.checkCompactions(ctx, checked)
+			checked, err = m.checkCompactions(running, checked)
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-m.env.Stopping:
 			return nil
 		}
-		if err != nil && ctx.Err() == nil {
+		if err != nil && running.Err() == nil {
 			m.env.Log.Warn("failed to check hash KV", zap.Error(err))
 		}
 	}
@@ -228,24 +245,27 @@ func (m *Corruption) Check(ctx context.Context) error {
 	if m.cfg.Raft.LeaderTerm() == 0 {
 		return nil
 	}
-	before, err := m.ownHash()
+	before, peers, err := m.allHashes(ctx)
 	if err != nil {
 		return err
 	}
-	peers := m.peerHashes(ctx, m.others(), before.HashRevision)
 	barrier, cancel := context.WithTimeout(ctx, m.env.RequestTimeout)
 	err = m.cfg.Barrier(barrier, nil)
 	cancel()
 	if err != nil {
 		return err
 	}
-	after, err := m.ownHash()
+	after, err := m.ownHash(ctx)
 	if err != nil {
 		return err
 	}
 	id, reason := differing(m.env.ID, before, after, peers)
 	if id == 0 {
-		m.env.Log.Info("finished peer corruption check", zap.Int("number-of-peers-checked", countCompared(before, peers)))
+		compared := countCompared(before, peers)
+		if compared == 0 && len(peers) > 0 {
+			m.env.Log.Warn("the corruption check could not compare with any peer")
+		}
+		m.env.Log.Info("finished peer corruption check", zap.Int("number-of-peers-checked", compared))
 		return nil
 	}
 	for _, corrupt := range corruptMembers(m.env.ID, before, after, peers) {
@@ -276,7 +296,7 @@ func (m *Corruption) checkCompactions(ctx context.Context, checked int64) (int64
 		if own.Revision <= checked {
 			break
 		}
-		peers := m.peerHashes(ctx, others, own.Revision)
+		peers := m.peerHashes(ctx, others, own.Revision, 0) // they have kept these hashes
 		corrupt, complete := minorities(m.env.ID, own, peers)
 		for _, id := range corrupt {
 			m.env.Log.Error("Detected compaction hash mismatch", zap.String("corrupted-member-id", remote.Hex(id)),

@@ -82,10 +82,10 @@ func (p peerService) DowngradeEnabled(ctx context.Context) (bool, error) {
 }
 
 // HashKV hashes the keys of this member.
-func (p peerService) HashKV(_ context.Context, rev int64) (web.PeerHash, error) {
+func (p peerService) HashKV(ctx context.Context, rev int64) (web.PeerHash, error) {
 	view := p.View()
 	defer view.Release()
-	hash, compact, at, err := view.KV.HashKV(rev)
+	hash, compact, at, err := view.KV.HashKVContext(ctx, rev)
 	if err != nil {
 		return web.PeerHash{}, err
 	}

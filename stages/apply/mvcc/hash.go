@@ -1,6 +1,8 @@
 package mvcc
 
 import (
+	"bytes"
+	"context"
 	"hash/crc32"
 	"runtime/debug"
 	"slices"
@@ -43,6 +45,11 @@ func hashed(rev revision, compactRev int64, kept bool) bool {
 //
 // Rule: contract/disk-and-peer.md 10.
 func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err error) {
+	return v.HashKVContext(context.Background(), rev)
+}
+
+// HashKVContext is like HashKV, but ends with ctx. Hashing a large store takes minutes.
+func (v *View) HashKVContext(ctx context.Context, rev int64) (hash uint32, compactRev, hashRev int64, err error) {
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	for _, h := range v.hashes {
 		if h.rev == rev && rev != 0 {
@@ -66,7 +73,10 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err er
 	met := 0
 	hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 	end := revision{main: max(rev+1, 0)}.append(nil)
-	v.reader.Scan(backend.Key, nil, end, func(key, value []byte) bool {
+	backend.ScanRecords(v.reader, "hashing the keys", func(key, value []byte) bool {
+		if bytes.Compare(key, end) >= 0 || ctx.Err() != nil {
+			return false
+		}
 		r, _, err := readRecord(key, value)
 		v.abort(err)
 		for met < len(keep) && keep[met].compare(r) < 0 {
@@ -79,6 +89,9 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err er
 		}
 		return true
 	})
+	if err := ctx.Err(); err != nil {
+		return 0, 0, 0, err
+	}
 	return hash, v.compactRev, rev, nil
 }
 
