@@ -24,8 +24,10 @@ import (
 const (
 	// partTimeout is how long the database stays pinned for a store that completes no part.
 	partTimeout = 5 * time.Minute
-	// attemptsMax is how often an object of a base is sent before the whole base is given up.
-	attemptsMax = 3
+	// An object is sent from attemptsMin to attemptsMax times before the whole base is given up. A large base takes
+	// many minutes to repeat, so each partsPerAttempt parts that are stored add an attempt. All the pauses between
+	// them fit in partTimeout.
+	attemptsMin, attemptsMax, partsPerAttempt = 3, 20, 100
 )
 
 // baseWriter cuts a database into parts and uploads them.
@@ -38,16 +40,20 @@ type baseWriter struct {
 	encoder  format.Encoder
 	buffered int
 	size     int // of the next part
+	sizeMax  int // of any part of this base
+	quick    int // parts since the last slow one
 	slow     bool
 	job      *pacer.Job  // nil unless the database is being copied to its own volume
 	stalled  *time.Timer // releases the database, even during a call that cannot be cancelled
 }
 
 func (s *Stage) newBaseWriter(ctx context.Context, history string, partBytes int) *baseWriter {
+	size := cmp.Or(partBytes, objectBytes)
 	return &baseWriter{
 		ctx: ctx, stage: s, history: history, encoder: format.Encoder{Recipients: s.cfg.Recipients},
 		base:     format.Base{Upload: format.UploadID(s.cfg.Wall(time.Now()), rand.Uint32())},
-		size:     cmp.Or(partBytes, objectBytes),
+		size:     size,
+		sizeMax:  size,
 		manifest: format.Manifest{Member: remote.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin, Labelled: true},
 	}
 }
@@ -147,13 +153,19 @@ func (w *baseWriter) Write(p []byte) (written int, err error) {
 	return written, err
 }
 
-// flush uploads the current part and begins the next object. A part that is slow or fails makes later ones smaller.
+// flush uploads the current part and begins the next object. A part that is slow or fails makes later ones smaller,
+// until several in a row are quick.
 func (w *baseWriter) flush() error {
 	w.job.Permit(w.ctx.Done(), 0) // a part keeps its size, because each one is a file
 	began := time.Now()
 	err := w.job.Write(int64(w.buffered), func() error { return w.put(w.partName(w.manifest.Parts)) })
 	if w.buffered > 0 && (err != nil && w.ctx.Err() == nil || time.Since(began) >= slowUpload) {
-		w.size, w.slow = max(w.buffered/2, objectBytesMin), true
+		w.size, w.slow, w.quick = max(w.buffered/2, objectBytesMin), true, 0
+	} else if err == nil {
+		w.quick++
+		if w.quick%growAfter == 0 {
+			w.size = min(2*w.size, w.sizeMax)
+		}
 	}
 	if err != nil {
 		return err
@@ -168,9 +180,10 @@ func (w *baseWriter) put(name string) error {
 	if err != nil {
 		return err
 	}
+	attempts := min(attemptsMin+w.manifest.Parts/partsPerAttempt, attemptsMax)
 	for attempt := 1; ; attempt++ {
 		err := w.stage.store(w.ctx, name, object)
-		if err == nil || attempt == attemptsMax || w.manifest.Parts == 0 || errors.Is(err, store.ErrTooLarge) {
+		if err == nil || attempt == attempts || w.manifest.Parts == 0 || errors.Is(err, store.ErrTooLarge) {
 			return err
 		}
 		if !sleep.For(w.ctx, time.Duration(attempt)*tick) {
