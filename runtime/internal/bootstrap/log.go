@@ -12,7 +12,6 @@ import (
 
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/snapshots"
-	"sluice/stages/apply/backend"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 )
@@ -50,7 +49,7 @@ func (c Config) OpenLog() (*Log, error) {
 	if err != nil {
 		return nil, withNextStep(err)
 	}
-	applied, _ := backend.IndexOf(c.Backend.Path) // 0 if it is damaged, and then no evidence
+	applied, _ := c.Backend.IndexOf(c.Backend.Path) // 0 if it is damaged, and then no evidence
 	if err := r.Check(c.applied(dir, applied, 0)); err != nil {
 		r.Abandon()
 		return nil, withNextStep(err)

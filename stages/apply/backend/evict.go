@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/pacer"
+	"sluice/internal/progress"
 	"sluice/tracing"
 )
 
@@ -165,8 +166,11 @@ func (e *evictor) copyPages(f *os.File) error {
 	})
 	defer job.End()
 	portion, _ := job.Permit(e.done, spillSyncBytes)
+	step := progress.Begin(b.log, "moving a snapshot to a temporary file", e.Size, progress.Bytes)
+	defer step.End()
 	var written, synced int64
 	for offset := int64(0); offset < e.Size; offset += streamChunkBytes {
+		step.Set(offset)
 		p := chunk[:min(streamChunkBytes, e.Size-offset)]
 		if err := errors.Join(b.failure(), e.readAt(p, offset)); err != nil {
 			return err

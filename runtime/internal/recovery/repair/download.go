@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 
 	"go.uber.org/zap"
 
 	"sluice/internal/dbcheck"
+	steplog "sluice/internal/progress"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/stages/persist/snap"
@@ -69,7 +71,10 @@ func (c Config) download(ctx context.Context, log *bootstrap.Log, url string) (g
 	if err := c.disk().Remove(dir.DBPath(h.Index)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return got, err
 	}
-	if _, err := dir.SaveDB(h.Index, newCheckedBody(response, h.Bytes)); err != nil {
+	step := steplog.Begin(c.Storage.Logger, "downloading a peer's database", h.Bytes, steplog.Bytes)
+	defer step.End()
+	content := io.MultiReader(step.Reader(io.LimitReader(response, h.Bytes)), response) // the checksum ends the step
+	if _, err := dir.SaveDB(h.Index, newCheckedBody(content, h.Bytes)); err != nil {
 		return got, err
 	}
 	c.Storage.Logger.Info("downloaded a peer's database", zap.String("peer-url", url), zap.Uint64("index", h.Index),
