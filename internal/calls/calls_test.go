@@ -20,7 +20,7 @@ func TestRecordDescribesOnlyItsInterval(t *testing.T) {
 	}
 	stall(0, 9*second)
 	earlier := r.Read(10*second, time.Second)
-	const quiet = "Calls in the last 1 s: 0; none failed or took over 1 s, not counting their transfer."
+	const quiet = "Calls in the last 1 s: 0; none failed or took over 1 s in the server."
 	if got := r.Read(11*second, time.Second).Since(earlier); got.String() != quiet || got.Troubled() {
 		t.Errorf("got %q", got)
 	}
@@ -29,7 +29,7 @@ func TestRecordDescribesOnlyItsInterval(t *testing.T) {
 	r.Reads.Add(0)
 	r.Add(Label{Outcome: Refused}, 35*second, 35*second)
 	got := r.Read(40*second, time.Second).Since(earlier)
-	const want = "Calls in the last 30 s: 3; 2 were slow (up to 4 s without transfer, mostly fsync on m1, " +
+	const want = "Calls in the last 30 s: 3; 2 were slow (up to 4 s in the server, mostly fsync on m1, " +
 		"most recently 8 s ago); " +
 		"1 was refused (most recently 5 s ago)."
 	if got.String() != want || got.Total(Slow).Bursts != 2 {

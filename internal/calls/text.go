@@ -21,14 +21,14 @@ func (r Record) String() string {
 	if g := r.Total(Judged); g.Count > 0 {
 		mostly = "mostly " + strings.TrimSuffix(g.Name+" on "+g.Where, " on ") + ", "
 	}
-	add(slow, "%s slow (up to %s without transfer, %s", were(slow.Count), Duration(slow.Longest()), mostly)
+	add(slow, "%s slow (up to %s in the server, %s", were(slow.Count), Duration(slow.Longest()), mostly)
 	add(refused, "%s refused (%s", were(refused.Count), commonest(r.Total(RefusedFor)))
 	rejected := r.Total(Rejected)
 	add(rejected, "%s rejected (%s", were(rejected.Count), commonest(rejected))
 	add(failed, "%.0f failed (mostly %s, ", failed.Count, failed.Name)
 	add(paused, "some may have waited while %s was paused (up to %s, ", paused.Where, Duration(paused.Longest()))
 	if parts == nil {
-		parts = []string{"none failed or took over " + Duration(r.SlowAbove) + ", not counting their transfer"}
+		parts = []string{"none failed or took over " + Duration(r.SlowAbove) + " in the server"}
 	}
 	return fmt.Sprintf("Calls in the last %s: %.0f; %s.", Duration(r.Seconds), Attempts(r), strings.Join(parts, "; "))
 }

@@ -145,7 +145,7 @@ func Advise(members []Member, hasLeader bool) Advice {
 	}
 	c.noteTracing(d)
 	if len(c.unmetered) > 0 {
-		d.note("No meters from %s (unreachable, etcd, or an older Sluice), so calls to these members are not counted.",
+		d.note("No measurements from %s (unreachable, etcd, or an older Sluice), so calls to these members are not counted.",
 			strings.Join(c.unmetered, ", "))
 	}
 	a := d.write()

@@ -44,7 +44,7 @@ func (c *cluster) describeFirst(suspects []suspect) *diagnosis {
 		shares = append(shares, name+" "+percent(s.share))
 	}
 	d.evidence = slices.Insert(d.evidence, 0,
-		fmt.Sprintf("Share of the waiting, in which slow calls weigh more: %s.", strings.Join(shares, ", ")))
+		fmt.Sprintf("Waiting time by cause, with more weight on slow calls: %s.", strings.Join(shares, ", ")))
 	for _, s := range suspects[1:] {
 		sameRestart := d.restart && c.describe(s).restart
 		if s.kind != Unknown && !sameRestart && s.share >= closeRatio*first.share {
@@ -55,7 +55,7 @@ func (c *cluster) describeFirst(suspects []suspect) *diagnosis {
 		d.doubts("other programs take the CPU time of %s, which distorts its timings", d.members[0])
 	}
 	if slices.Contains(c.unmetered, c.leader) && first.kind != Unknown && first.kind != Leader {
-		d.doubts("the leader, %s, sends no meters", c.leader)
+		d.doubts("the leader, %s, sends no measurements", c.leader)
 	}
 	return d
 }
