@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -23,6 +22,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/jsonkeys"
 	"sluice/runtime/longtest"
 )
 
@@ -57,87 +57,50 @@ type outcome struct {
 	Output   string
 }
 
-// The default form leaves out the long scripts and all releases but the latest.
+// The default form leaves out the long scripts.
 func TestScriptsDoWhatTheyDid(t *testing.T) {
 	if *inNamespace != "" {
 		runJob(t)
 		return
 	}
 	longtest.OnlyWithoutRace(t) // the programs are built without it
-	etcdctl := process.NeedOracle(t).Etcdctl
-	versions := []version{{head, testkit.Sluice(t), etcdctl}}
-	for i, program := range process.NeedReleases(t) {
-		if r := releases.All()[i]; longtest.Enabled() || r == releases.Latest() {
-			versions = append(versions, version{r.Version, program, etcdctl})
-		}
-	}
+	current := version{head, testkit.Sluice(t), process.NeedOracle(t).Etcdctl}
+	recorded := readRecording(t)
 	for in, name := range stateNames {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			outcomes := runEverywhere(t, versions, in)
-			for i, v := range versions {
-				confirmLostKeys(t, v, in, outcomes[i], outcomes[0])
-				for row, got := range outcomes[i] {
-					scripts()[row].check(t, v, got, outcomes[0][row])
+			for row, got := range runEverywhere(t, []version{current}, in)[0] {
+				s := scripts()[row]
+				s.check(t, head, got.Summary, got.Output)
+				if strings.Contains(s.run, "json") && !strings.Contains(s.run, ".json") && got.JSONKeys == nil {
+					t.Errorf("%s prints no JSON:\n%s", s.run, got.Output)
 				}
+				s.checkKeys(t, got, recorded[s.name(in)])
 			}
 		})
 	}
 }
 
-func (s script) differenceOf(v version) *difference {
+func (s script) differenceOf(release string) *difference {
 	for _, d := range s.except {
-		if slices.Contains(strings.Fields(d.releases), v.Name) {
+		if slices.Contains(strings.Fields(d.releases), release) {
 			return &d
 		}
 	}
 	return nil
 }
 
-// unsteady matches the JSON keys that depend on the machine's speed while a member runs.
-var unsteady = regexp.MustCompile(`(?i)\.(findings|advice|slow|gates|effective|record\.groups)\b`)
-
-func (s script) check(t *testing.T, v version, got, current outcome) {
-	switch d := s.differenceOf(v); {
-	case d == nil && got.Summary != s.want:
-		t.Errorf("%s: %s\n got %s\nwant %s\n%s", v.Name, s.run, got.Summary, s.want, got.Output)
-	case d != nil && (got.Summary == s.want || !regexp.MustCompile("^"+d.got+"$").MatchString(got.Summary)):
-		t.Errorf("%s: %s\n got %s\nwant %s, because %s\n%s", v.Name, s.run, got.Summary, d.got, d.reason, got.Output)
-	case d == nil && strings.Contains(s.run, "json") && !strings.Contains(s.run, ".json") && got.JSONKeys == nil:
-		t.Errorf("%s: %s prints no JSON:\n%s", v.Name, s.run, got.Output)
+// check reports whether summary is the outcome that the script expects of a release, or of head.
+func (s script) check(t *testing.T, release, summary, output string) bool {
+	switch d := s.differenceOf(release); {
+	case d == nil && summary != s.want:
+		t.Errorf("%s: %s\n got %s\nwant %s\n%s", release, s.run, summary, s.want, output)
+	case d != nil && (summary == s.want || !regexp.MustCompile("^"+d.got+"$").MatchString(summary)):
+		t.Errorf("%s: %s\n got %s\nwant %s, because %s\n%s", release, s.run, summary, d.got, d.reason, output)
+	default:
+		return true
 	}
-	if lost := s.lostKeys(got, current); len(lost) > 0 {
-		t.Errorf("%s no longer prints these keys of %s: %s", s.run, v.Name, lost)
-	}
-}
-
-func (s script) lostKeys(old, current outcome) []string {
-	return slices.DeleteFunc(slices.Clone(old.JSONKeys), func(key string) bool {
-		return slices.Contains(current.JSONKeys, key) || s.in != down && unsteady.MatchString(key)
-	})
-}
-
-// confirmLostKeys runs a release again if a key seems lost, and removes from old the keys that it does not repeat.
-// Some optional keys appear only in a slow run, such as a benchmark's figures for each full second.
-func confirmLostKeys(t *testing.T, v version, in state, old, current map[int]outcome) {
-	var again map[int]outcome
-	for row, got := range old {
-		lost := scripts()[row].lostKeys(got, current[row])
-		if len(lost) == 0 {
-			continue
-		}
-		if again == nil {
-			again = runEverywhere(t, []version{v}, in)[0]
-		}
-		if again[row].JSONKeys == nil { // a run without JSON disproves nothing
-			continue
-		}
-		t.Logf("%s: ran %s again to confirm %s", v.Name, scripts()[row].run, lost)
-		got.JSONKeys = slices.DeleteFunc(got.JSONKeys, func(key string) bool {
-			return !slices.Contains(again[row].JSONKeys, key)
-		})
-		old[row] = got
-	}
+	return false
 }
 
 // runEverywhere returns each version's outcomes by row. Every version gets a new network namespace, in which the
@@ -184,7 +147,7 @@ func runJob(t *testing.T) {
 	testkit.Check(t, enableLoopback())
 	w, outcomes := newWorld(t, j.Version, j.State), map[int]outcome{}
 	for row, s := range scripts() {
-		if s.in&j.State != 0 && j.Version.has(s.since) && (!s.long || longtest.Enabled()) {
+		if s.runs(j.State, j.Version) && (!s.long || longtest.Enabled()) {
 			outcomes[row] = s.runIn(w, j.Version)
 		}
 	}
@@ -207,7 +170,7 @@ func enableLoopback() error {
 
 func (s script) runIn(w *world, v version) outcome {
 	patience := 2 * time.Minute
-	if s.differenceOf(v) != nil { // it is expected to wait in vain
+	if s.differenceOf(v.Name) != nil { // it is expected to wait in vain
 		patience = 2 * time.Second
 	}
 	before := w.facts()
@@ -216,36 +179,9 @@ func (s script) runIn(w *world, v version) outcome {
 	if found := regexp.MustCompile(s.match).FindAllString(stdout, -1); s.match != "" && found != nil {
 		summary = append(summary, fmt.Sprint(slices.Compact(slices.Sorted(slices.Values(found)))))
 	}
-	keys := map[string]bool{}
-	for decoder := json.NewDecoder(strings.NewReader(stdout)); ; {
-		var value json.RawMessage
-		if decoder.Decode(&value) != nil {
-			break
-		}
-		addKeys(keys, "", value)
-	}
 	return outcome{
 		Summary:  strings.Join(append(summary, w.changesSince(before)...), " "),
-		JSONKeys: slices.Sorted(maps.Keys(keys)),
+		JSONKeys: jsonkeys.OfText(stdout),
 		Output:   fmt.Sprintf("%.500s%s", stdout, stderr[max(len(stderr)-500, 0):]),
-	}
-}
-
-var memberID = regexp.MustCompile(`^[0-9a-f]{10,16}$`)
-
-// addKeys adds the path of every key in value.
-func addKeys(keys map[string]bool, path string, value json.RawMessage) {
-	var object map[string]json.RawMessage
-	var array []json.RawMessage
-	if json.Unmarshal(value, &object) != nil && json.Unmarshal(value, &array) != nil {
-		return
-	}
-	for name, field := range object {
-		key := path + "." + memberID.ReplaceAllString(name, "ID")
-		keys[key] = true
-		addKeys(keys, key, field)
-	}
-	for _, element := range array {
-		addKeys(keys, path+"[]", element)
 	}
 }

@@ -19,7 +19,8 @@ type script struct {
 	// output must have all keys that a release prints.
 	want   string
 	except []difference
-	long   bool // only in the long form
+	prints resultType // if the keys of its JSON output vary between runs
+	long   bool       // only in the long form
 }
 
 // difference is an intended change of a released behaviour.
@@ -113,7 +114,8 @@ var tuneScripts = []script{
 
 var readingScripts = []script{
 	{in: idle, since: "0.3.0", run: "await sluice status", match: names, want: "0 [m1]"},
-	{in: idle, since: "0.3.0", run: "await sluice status --endpoints $URL,$URL --timeout 1m -o json", want: "0"},
+	{in: idle, since: "0.3.0", run: "await sluice status --endpoints $URL,$URL --timeout 1m -o json", want: "0",
+		prints: statusResult},
 	{in: idle, since: "0.3.0", run: "sluice status --endpoints $URL,$OTHER", match: defaultAddress,
 		want:   "1 [" + defaultAddress + "]",
 		except: []difference{{"0.3.0 0.4.0", ".*", "they asked only the first endpoint"}}},
@@ -237,15 +239,16 @@ var serverScripts = []script{
 const results = " --ops 64 --json $TMPDIR/r >&2 && cat $TMPDIR/r"
 
 var benchScripts = []script{
-	{in: idle, since: "0.2.0", run: "sluice bench --endpoints $URL --workload put" + results, want: "0", long: true},
+	{in: idle, since: "0.2.0", run: "sluice bench --endpoints $URL --workload put" + results, want: "0", long: true,
+		prints: stagesResult},
 	{in: idle, since: "0.2.0", run: "sluice bench sweep --endpoints $URL --rounds 1" + results, want: "0",
-		except: []difference{{"0.4.0", "2", "it demanded --vary"}}},
+		prints: sweepResult, except: []difference{{"0.4.0", "2", "it demanded --vary"}}},
 	{in: stopped, since: "0.2.0", run: "sluice bench --endpoints $URL --dial-timeout 300ms", want: "1", long: true},
 	{in: stopped, since: "0.2.0", want: "1", long: true,
 		run: "sluice bench sweep --endpoints $URL --dial-timeout 300ms --vary batch-apply=1"},
 	{in: empty, run: "ETCDCTL_ENDPOINTS=$OTHER sluice bench stages --keys 64" + results, since: "0.2.0", want: "0",
-		long: true},
-	{in: empty, since: "0.2.0", want: "0", long: true,
+		prints: stagesResult, long: true},
+	{in: empty, since: "0.2.0", want: "0", long: true, prints: sweepResult,
 		run: "sluice bench sweep --keys 64 --rounds 1 --workload watch --vary batch-apply=1" + results},
 }
 
