@@ -122,7 +122,8 @@ func (c *core) watchRetries() {
 func (c *core) watchTransfers() {
 	c.watchRetries()
 	if !c.offerInUse() {
-		if c.retries.unused++; c.retries.unused > offerElections*c.set.ElectionTicks {
+		c.retries.unused++
+		if c.retries.unused > c.offerTicks() {
 			c.spend()
 		}
 	}
@@ -145,6 +146,11 @@ func (c *core) watchTransfers() {
 		clear(c.sending)
 		c.spend()
 	}
+}
+
+// offerTicks is how long the offer waits for a follower. One that took long to create outlasts a short silence.
+func (c *core) offerTicks() int {
+	return max(offerElections*c.set.ElectionTicks, min(c.retries.created, silenceElections*c.set.ElectionTicks))
 }
 
 // offerInUse reports whether a transfer may still need the offered snapshot.

@@ -116,23 +116,34 @@ func TestSnapshotThatTookLongToCreateMayTakeLongToInstall(t *testing.T) {
 	s.checkNothingKept(index)
 }
 
-func TestSnapshotOutlastsAShortSilenceDuringItsCreation(t *testing.T) {
-	s := newSnapshotScene(t)
-	l, f := s.leader, s.follower
-	s.loseSnapshots = false
-	for l.wants = false; !l.wants; {
-		s.tick(1)
-	}
-	begun := l.snapshot(l.index)
-	s.isolate(f.c.set.ID)
-	s.tick(5 * l.c.set.ElectionTicks)
-	s.write(l, 200)
-	s.heal()
-	s.tick(2)
-	l.c.offered(begun)
-	s.run()
-	s.tick(l.c.set.ElectionTicks)
-	if has, want := f.c.log.last(), l.c.log.last(); has != want {
-		t.Errorf("the follower is at %d of %d; the log is kept after %d", has, want, l.c.log.past.index)
+func TestSlowSnapshotOutlastsAShortSilenceOfItsFollower(t *testing.T) {
+	for name, silentAfterOffer := range map[string]bool{"during its creation": false, "on offer": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newSnapshotScene(t)
+			l, f, election := s.leader, s.follower, s.leader.c.set.ElectionTicks
+			s.loseSnapshots = false
+			for l.wants = false; !l.wants; {
+				s.tick(1)
+			}
+			begun := l.snapshot(l.index)
+			s.tick(40 * election)
+			s.isolate(f.c.set.ID)
+			s.tick(5 * election)
+			s.write(l, 200)
+			if silentAfterOffer {
+				l.c.offered(begun)
+				s.tick(2 * offerElections * election)
+			}
+			s.heal()
+			s.tick(2)
+			if !silentAfterOffer {
+				l.c.offered(begun)
+			}
+			s.run()
+			s.tick(election)
+			if has, want := f.c.log.last(), l.c.log.last(); has != want {
+				t.Errorf("the follower is at %d of %d; the log is kept after %d", has, want, l.c.log.past.index)
+			}
+		})
 	}
 }
