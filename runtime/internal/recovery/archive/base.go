@@ -24,10 +24,9 @@ import (
 const (
 	// partTimeout is how long the database stays pinned for a store that completes no part.
 	partTimeout = 5 * time.Minute
-	// An object is sent from attemptsMin to attemptsMax times before the whole base is given up. A large base takes
-	// many minutes to repeat, so each partsPerAttempt parts that are stored add an attempt. All the pauses between
-	// them fit in partTimeout.
-	attemptsMin, attemptsMax, partsPerAttempt = 3, 20, 100
+	// attemptsMin is how often an object of a base is sent before the whole base is given up. A large base takes many
+	// minutes to repeat, so each partsPerAttempt parts that are stored add an attempt, for up to half of partTimeout.
+	attemptsMin, partsPerAttempt = 3, 100
 )
 
 // baseWriter cuts a database into parts and uploads them.
@@ -180,16 +179,26 @@ func (w *baseWriter) put(name string) error {
 	if err != nil {
 		return err
 	}
-	attempts := min(attemptsMin+w.manifest.Parts/partsPerAttempt, attemptsMax)
-	for attempt := 1; ; attempt++ {
+	for attempt, began := 1, time.Now(); ; attempt++ {
 		err := w.stage.store(w.ctx, name, object)
-		if err == nil || attempt == attempts || w.manifest.Parts == 0 || errors.Is(err, store.ErrTooLarge) {
+		if err == nil || !w.worthRepeating(err, attempt, time.Since(began)) {
 			return err
 		}
 		if !sleep.For(w.ctx, time.Duration(attempt)*tick) {
 			return err
 		}
 	}
+}
+
+// worthRepeating reports whether an object is sent again after some failed attempts.
+func (w *baseWriter) worthRepeating(err error, attempts int, took time.Duration) bool {
+	switch {
+	case w.manifest.Parts == 0 || errors.Is(err, store.ErrTooLarge):
+		return false
+	case attempts < attemptsMin:
+		return true
+	}
+	return attempts < attemptsMin+w.manifest.Parts/partsPerAttempt && took < partTimeout/2 && !store.Permanent(err)
 }
 
 func (w *baseWriter) partName(n int) string {

@@ -50,3 +50,21 @@ func TestPartsGrowAgainAfterSlowUploads(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeBaseGivesUpOnASilentStoreWhileItsDatabaseIsPinned(t *testing.T) {
+	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
+		w, began := r.anotherBase(0), time.Now()
+		w.manifest.Parts = 5000
+		r.store.set(func(_, name string) error {
+			if name != w.partName(5000) {
+				return nil
+			}
+			time.Sleep(30 * time.Second)
+			return errStore
+		})
+		must(t, w.encoder.Begin())
+		if err := w.flush(); err == nil || time.Since(began) >= partTimeout {
+			t.Errorf("after %v, the upload gives %v", time.Since(began), err)
+		}
+	})
+}
