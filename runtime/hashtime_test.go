@@ -33,7 +33,7 @@ func (p *silentPeer) HashKV(ctx context.Context, _ []string, _ int64) (remote.Ha
 	return remote.Hash{}, errSilent
 }
 
-func TestCorruptionCheckGivesPeersTimeToHashAndSaysIfNoneDid(t *testing.T) {
+func TestCorruptionCheckGivesPeersTimeToHashAndNamesThoseThatFail(t *testing.T) {
 	m := run(t, testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{}))
 	defer stop(t, m)
 	learner := members.Member{ID: 99, PeerURLs: []string{"http://127.0.0.1:9"}, IsLearner: true}
@@ -53,7 +53,7 @@ func TestCorruptionCheckGivesPeersTimeToHashAndSaysIfNoneDid(t *testing.T) {
 	if got, least := peer.deadline.Sub(began), env.RequestTimeout+4*scanTime; got < least {
 		t.Errorf("the peer had until %v after the start, want at least %v", got, least)
 	}
-	if logs.FilterMessageSnippet("could not compare").Len() != 1 {
+	if logs.FilterMessageSnippet("failed to get hash").Len() != 1 {
 		t.Errorf("warnings: %v", logs.All())
 	}
 }

@@ -259,13 +259,15 @@ func (m *Corruption) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, p := range peers {
+		if p.err != nil {
+			m.env.Log.Warn("failed to get hash from remote peer", zap.String("remote-peer-id", remote.Hex(p.id)),
+				zap.Error(p.err))
+		}
+	}
 	id, reason := differing(m.env.ID, before, after, peers)
 	if id == 0 {
-		compared := countCompared(before, peers)
-		if compared == 0 && len(peers) > 0 {
-			m.env.Log.Warn("the corruption check could not compare with any peer")
-		}
-		m.env.Log.Info("finished peer corruption check", zap.Int("number-of-peers-checked", compared))
+		m.env.Log.Info("finished peer corruption check", zap.Int("number-of-peers-checked", countCompared(before, peers)))
 		return nil
 	}
 	for _, corrupt := range corruptMembers(m.env.ID, before, after, peers) {
