@@ -20,9 +20,9 @@ import (
 
 // Installs Sluice from a clone and from a release archive, deletes the source, and follows the README with each.
 // The steps of etcd's installers share the release, which is slow to build.
+// Nothing runs beside the README's commands, because their advice needs spare CPU time.
 func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	longtest.Only(t)
-	t.Parallel()
 	need(t, "bash", "tar")
 	etcdctl := process.NeedOracle(t).Etcdctl
 	jaeger, err := process.JaegerProgram()
@@ -56,7 +56,6 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	})
 	for name, bin := range map[string]string{"clone": fromClone, "archive": fromArchive} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			wantText(t, "--version", run(t, bin, nil, "./sluice", "--version"),
 				"etcd Version: "+config.Version+"\nGit SHA: sluice-"+config.Own+"+"+commit+"\n")
 			followReadme(t, bin, jaeger, "../README.md")

@@ -27,7 +27,61 @@ func TestReadmeYieldsItsPictures(t *testing.T) {
 	bin := t.TempDir()
 	testkit.Check(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
 	testkit.Check(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
-	followReadme(t, bin, jaeger, "../README.md")
+	if *pictures == "" {
+		followReadme(t, bin, jaeger, "../README.md", busyVariable+"=1")
+	} else {
+		followReadme(t, bin, jaeger, "../README.md")
+	}
+}
+
+const jaegerPage = "http://localhost:16686"
+
+// With -pictures, this follows the tracing page's commands for the Monitor tab. tests/observe checks what the tab reads.
+func TestTracingPageYieldsItsPicture(t *testing.T) {
+	if *pictures == "" {
+		return
+	}
+	if os.Getenv(binVariable) == "" {
+		jaeger, err := process.JaegerProgram()
+		testkit.Check(t, err)
+		bin := t.TempDir()
+		testkit.Check(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
+		testkit.Check(t, os.Symlink(jaeger, filepath.Join(bin, "jaeger")))
+		link(t, bin, "prometheus")
+		runAsUser(t, t.Name(), bin, nil)
+		return
+	}
+	u := newUser(t)
+	testkit.Check(t, os.Symlink(filepath.Join(process.Root(), "deploy"), filepath.Join(u.home, "deploy")))
+	block := commandsUnder(t, "tracing.md", "Compare the stages over a load", 1)[0]
+	for command := range strings.SplitSeq(strings.TrimSpace(block), "\n") {
+		switch {
+		case strings.HasPrefix(command, "sluice local"):
+			u.serve(command, "/pipeline")
+		case strings.HasPrefix(command, "sluice bench"):
+			t.Log(u.output(u.shell(command)))
+		default:
+			u.background(u.shell("exec " + command))
+		}
+	}
+	screenshotOfTheMonitor(t)
+}
+
+// screenshotOfTheMonitor makes the tab's choices first, which it keeps in the browser's storage.
+func screenshotOfTheMonitor(t *testing.T) {
+	pages := http.NewServeMux()
+	pages.Handle("/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "localhost:16686"}))
+	pages.HandleFunc("/choose", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprint(w, `<!doctype html><script>
+			localStorage.lastAtmSearchService = '"sluice-m1"';
+			localStorage.lastAtmSearchSpanKind = '"internal"';
+			localStorage.lastAtmSearchTimeframe = 5 * 60 * 1000;
+			location = "/monitor";
+		</script>`) // the screenshot shows a failure
+	})
+	proxy := httptest.NewServer(pages)
+	defer proxy.Close()
+	screenshot(t, "jaeger-monitor.webp", "1280,1400", 10*time.Second, proxy.URL+"/choose")
 }
 
 // takePictures takes the screenshots that belong to a command, with -pictures. Call it before the command, and the
@@ -40,7 +94,11 @@ func takePictures(t *testing.T, use, command string) (finish func()) {
 	case use == "Tune" && command == readmeCommand(t, use, "sluice bench"):
 		taking.Go(func() { screenshotOfThePage(t) })
 	case use == "Trace" && strings.HasPrefix(command, "etcdctl put"):
-		return func() { screenshot(t, "jaeger-put.webp", "1280,1120", 3*time.Second, greetingInJaeger(t)) }
+		return func() {
+			wantSyncAfterTheResponse(t)
+			trace := jaegerPage + "/trace/" + greetingInJaeger(t) + "?uiEmbed=v0&uiTimelineHideMinimap=1"
+			screenshot(t, "jaeger-put.webp", "1280,1120", 3*time.Second, trace)
+		}
 	}
 	return taking.Wait
 }
@@ -59,16 +117,14 @@ func screenshotOfThePage(t *testing.T) {
 	screenshot(t, "pipeline.webp", "1280,990", 12*time.Second, proxy.URL+"/pipeline")
 }
 
-// greetingInJaeger searches as the README says, and returns the address of the trace.
+// greetingInJaeger searches as the README says, and returns the trace's ID.
 func greetingInJaeger(t *testing.T) string {
-	const jaeger = "http://localhost:16686"
 	var found string
 	eventually(t, func() bool {
-		found = get(jaeger + "/api/traces?service=sluice-m2&tag=key:greeting")
-		return strings.Contains(found, "sluice-m1") && strings.Contains(found, "sluice-m3")
+		found = get(jaegerPage + "/api/traces?service=sluice-m1&tag=key:greeting")
+		return strings.Contains(found, "sluice-m2") && strings.Contains(found, "sluice-m3")
 	}, func() string { return found })
-	id := regexp.MustCompile(`"traceID":"(\w+)"`).FindStringSubmatch(found)[1]
-	return jaeger + "/trace/" + id + "?uiEmbed=v0&uiTimelineHideMinimap=1"
+	return regexp.MustCompile(`"traceID":"(\w+)"`).FindStringSubmatch(found)[1]
 }
 
 // screenshot saves a page once its scripts have run for some virtual time.

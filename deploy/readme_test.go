@@ -67,8 +67,8 @@ func TestReadmeShowsInstallationAndFourUses(t *testing.T) {
 	for heading, parts := range map[string][]string{
 		"Install":   {"git clone URL ", "go install", "export PATH="},
 		"Deploy":    {"sluice local", "etcdctl put", "sluice status"},
-		"Trace":     {"sluice local --jaeger", "etcdctl put"},
-		"Tune":      {"sluice bench", "--advise", "move-leader", "--cluster"},
+		"Trace":     {"sluice local --jaeger", "--slow-disk m1=", "sluice status", "etcdctl put"},
+		"Tune":      {"--slow-disk", "sluice bench", "--advise", "--cluster"},
 		"Benchmark": {"--json", "--against"},
 	} {
 		for _, part := range parts {

@@ -21,20 +21,41 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // These variables pass paths from followReadme to its child process.
 const binVariable, jaegerVariable = "SLUICE_README_BIN", "SLUICE_README_JAEGER"
 
-// followReadme runs TestReadmeUses in a new network namespace, where the README's default ports cannot reach a real
-// cluster. The commands' PATH is bin, to which it adds etcd.
-func followReadme(t *testing.T, bin, jaeger, readme string) {
+// busyVariable is set if other tests may share the machine. The advice may then rightly name its CPUs or its disk, and
+// a put may take as long as a slow sync.
+const busyVariable = "SLUICE_README_BUSY"
+
+// followReadme runs TestReadmeUses. The commands' PATH is bin, to which it adds etcd.
+func followReadme(t *testing.T, bin, jaeger, readme string, environ ...string) {
+	t.Helper()
+	must(t, os.Symlink(process.NeedOracle(t).Etcd, filepath.Join(bin, "etcd")))
+	runAsUser(t, "TestReadmeUses", bin, append(environ, jaegerVariable+"="+jaeger, readmeVariable+"="+readme))
+}
+
+// link adds an installed program to bin.
+func link(t *testing.T, bin, name string) {
+	t.Helper()
+	need(t, name)
+	program, err := exec.LookPath(name)
+	must(t, err)
+	must(t, os.Symlink(program, filepath.Join(bin, name)))
+}
+
+// runAsUser runs a test that calls newUser. That is in a new network namespace, where the manual's default ports cannot
+// reach a real cluster.
+func runAsUser(t *testing.T, test, bin string, environ []string) {
 	t.Helper()
 	need(t, "script")
-	must(t, os.Symlink(process.NeedOracle(t).Etcd, filepath.Join(bin, "etcd")))
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReadmeUses$", "-test.v", "-test.timeout=5m",
+	link(t, bin, "mktemp")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.v", "-test.timeout=8m",
 		"-pictures="+*pictures)
-	cmd.Env = append(os.Environ(), binVariable+"="+bin, jaegerVariable+"="+jaeger, readmeVariable+"="+readme)
+	cmd.Env = slices.Concat(os.Environ(), environ, []string{binVariable + "=" + bin})
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	if os.Geteuid() != 0 {
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
@@ -47,23 +68,29 @@ func followReadme(t *testing.T, bin, jaeger, readme string) {
 		process.SkipMissing(t, fmt.Errorf("create a network namespace: %w", err))
 	case err != nil:
 		t.Fatalf("%v\n%s", err, out)
-	case !strings.Contains(string(out), "--- PASS: TestReadmeUses"):
+	case !strings.Contains(string(out), "--- PASS: "+test):
 		process.SkipMissing(t, errors.New(string(out)))
 	}
 	t.Logf("%s", out)
 }
 
-func TestReadmeUses(t *testing.T) {
-	if os.Getenv(binVariable) == "" {
-		return // this is the child process of TestInstalledProgramRunsTheReadme
-	}
+// newUser prepares the network namespace of runAsUser.
+func newUser(t *testing.T) *user {
+	t.Helper()
 	if interfaces, err := net.Interfaces(); err != nil || slices.ContainsFunc(interfaces, isUp) {
 		t.Fatalf("not in a new network namespace: %v %v", interfaces, err)
 	}
 	if err := enableLoopback(); err != nil {
 		process.SkipMissing(t, fmt.Errorf("enable the namespace's loopback interface: %w", err))
 	}
-	u := &user{t: t, home: t.TempDir(), stopCluster: func() {}}
+	return &user{t: t, home: t.TempDir(), temp: testkit.ShortDir(t), stopCluster: func() {}}
+}
+
+func TestReadmeUses(t *testing.T) {
+	if os.Getenv(binVariable) == "" {
+		return // this is the child process of TestInstalledProgramRunsTheReadme
+	}
+	u := newUser(t)
 	u.piped = strings.Contains(readmeText(t), "The output below is piped")
 	jaegerLog, _ := u.background(exec.Command(os.Getenv(jaegerVariable)))
 	eventually(t, func() bool { return get("http://localhost:16686/api/services") != "" }, jaegerLog)
@@ -80,6 +107,9 @@ func TestReadmeUses(t *testing.T) {
 			wantText(t, "the pipeline page", get("http://127.0.0.1:2379/pipeline"), "<html")
 		case "Trace":
 			eventually(t, jaegerHasPutOnAllMembers, func() string { return "Jaeger has no put on three members" })
+			if strings.Contains(steps[use][0].command, "--slow-disk") {
+				wantSyncAfterTheResponse(t)
+			}
 		}
 	}
 	u.stopCluster()
@@ -103,7 +133,7 @@ func enableLoopback() error {
 // user enters commands in an empty home directory, with neither Go nor the source on the PATH.
 type user struct {
 	t           *testing.T
-	home        string
+	home, temp  string
 	stopCluster func()
 	piped       bool   // an older README shows the output of a pipe, not of a terminal
 	screen      string // all output so far
@@ -113,7 +143,7 @@ type user struct {
 func (u *user) shell(line string) *exec.Cmd {
 	cmd := exec.Command("bash", "--norc", "-o", "pipefail", "-c", line)
 	cmd.Dir = u.home
-	cmd.Env = []string{"PATH=" + os.Getenv(binVariable), "HOME=" + u.home, "TMPDIR=" + os.TempDir()}
+	cmd.Env = []string{"PATH=" + os.Getenv(binVariable), "HOME=" + u.home, "TMPDIR=" + u.temp}
 	return cmd
 }
 
@@ -129,9 +159,15 @@ var (
 	moveLeader = regexp.MustCompile(`ETCDCTL_\S+ etcdctl move-leader \w+`)
 	// measuredRow matches a row of figures in a table, and captures its label.
 	measuredRow = regexp.MustCompile(`^([a-z][a-z ]*?) {2,}[+-]?\d`)
+	// measuredTime matches a duration in a sentence.
+	measuredTime = regexp.MustCompile(`[\d.]+ m?s\b`)
+	// busyAdvice matches the causes that are true when other tests load the machine.
+	busyAdvice = regexp.MustCompile(`(?i)Advice:.*(CPU|flood|disk)`)
 )
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+func withoutTimes(s string) string { return measuredTime.ReplaceAllString(oneLine(s), "TIME") }
 
 // follow enters a step, and expects the output that the README shows, except for measured figures. The step after a
 // request for advice must be the advised command.
@@ -146,15 +182,21 @@ func (u *user) follow(step readmeStep) {
 	if u.advice != "" {
 		wantText(u.t, "the advice", u.advice, command)
 	}
+	if slices.ContainsFunc(step.output, func(line string) bool { return strings.HasPrefix(line, "WARNING") }) {
+		command += "; test $? = 1" // a warning is the status's result
+	}
 	out := u.enter(command)
 	u.screen, u.advice = u.screen+out, ""
 	if strings.Contains(command, "--advise") {
+		if os.Getenv(busyVariable) != "" && busyAdvice.MatchString(out) {
+			return
+		}
 		u.advice = out
 	}
 	for _, line := range step.output {
 		row := measuredRow.FindStringSubmatch(line)
 		if row == nil {
-			wantText(u.t, "the output of "+command, oneLine(out), oneLine(line))
+			wantText(u.t, "the output of "+command, withoutTimes(out), withoutTimes(line))
 		} else if !regexp.MustCompile(`(?m)^ *` + row[1] + ` {2,}[+-]?\d`).MatchString(out) {
 			u.t.Errorf("the output of %s has no figures for %q:\n%s", command, row[1], out)
 		}
@@ -179,7 +221,7 @@ func (u *user) enter(line string) string {
 	switch {
 	case strings.HasPrefix(line, "sluice local"):
 		return u.serve(line, "/pipeline")
-	case line == "etcd":
+	case strings.Fields(line)[0] == "etcd":
 		return u.serve(line, "serving client traffic")
 	}
 	before := u.output(u.shell("etcdctl get '' --from-key"))
@@ -292,4 +334,28 @@ func jaegerHasPutOnAllMembers() bool {
 		}
 	}
 	return false
+}
+
+// wantSyncAfterTheResponse checks in Jaeger that the README's put has not waited for the disk of m1.
+func wantSyncAfterTheResponse(t *testing.T) {
+	t.Helper()
+	jaeger := process.Jaeger{Query: jaegerPage}
+	id, responded, synced := greetingInJaeger(t), time.Time{}, time.Time{}
+	eventually(t, func() bool {
+		spans, err := jaeger.Details(t.Context(), id)
+		must(t, err)
+		for _, span := range spans {
+			end := span.Start.Add(span.Took)
+			switch {
+			case span.Parent == "":
+				responded = end
+			case span.Name == "fsync" && span.Service == "sluice-m1" && end.After(synced): // it may wait for another
+				synced = end
+			}
+		}
+		return !responded.IsZero() && !synced.IsZero()
+	}, func() string { return "the put's trace lacks its call, or the sync of m1" })
+	if os.Getenv(busyVariable) == "" && !synced.After(responded) {
+		t.Errorf("m1 synced at %v, and responded at %v", synced, responded)
+	}
 }
