@@ -74,6 +74,9 @@
 //   - apiserver-restart: an API server streams all resources at once, and then watches again.
 //   - member-restart: a started member restarts, without load. A search skips this.
 //
+// CPU time is estimated for five minutes of load, one compaction and three cache checks. Started members use mutual
+// TLS, and fail the trial if they exceed their --memory-limit.
+//
 // # Modelled volumes
 //
 // The --volume of compare fleet is standard (3,000 operations and 125 MiB a second), small (1,500 and 25) or starved
