@@ -35,7 +35,8 @@ func TestAbandonedHashReadsNoFurther(t *testing.T) {
 	defer cancel()
 	records := 0
 	view := s.Publish(watchedReader{m.snapshot(), func() {
-		if records++; records == 10 {
+		records++
+		if records == 10 {
 			cancel()
 		}
 	}})
