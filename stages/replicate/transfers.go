@@ -31,7 +31,7 @@ const (
 	installCostFactor = 4
 	// silenceElections is how long the log is kept for a follower that has stopped responding during its transfer.
 	silenceElections = 30
-	// offerElections is how long a snapshot stays on offer if no follower takes it.
+	// offerElections is the least time for which a snapshot stays on offer if no follower takes it; see offerTicks.
 	offerElections = 5
 )
 
