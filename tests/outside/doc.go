@@ -38,7 +38,6 @@
 // The tests use fixed ports, so each one gets its own network and process namespaces, and a timeout. This needs Linux,
 // unshare, ip, and either root or unprivileged user namespaces.
 //
-// Some tests assert a latency or a request rate. They run last, with fewer tests beside them or none. If one fails, it
-// is repeated once alone, and the output says so. A robustness scenario is repeated only if a low request rate was its
-// only error. The test of tiny snapshots also runs alone, but is never repeated, because it looks for rare failures.
+// Some tests assert a latency or a request rate. They run last, with fewer tests beside them or none. No failed test is
+// repeated.
 package outside

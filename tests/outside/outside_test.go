@@ -167,18 +167,6 @@ func TestOnlyTheNamedSuitesAreBuilt(t *testing.T) {
 	}
 }
 
-func TestRobustnessIsRepeatedOnlyForALowRate(t *testing.T) {
-	const rate = "    traffic.go:179: Requiring minimal 100.000000 qps before failpoint injection\n"
-	const violation = "    " + upstreamFile + ":119: linearization: illegal\n"
-	for output, want := range map[string]bool{
-		rate: true, "": false, violation: false, rate + violation: false, rate + "panic: nil\n": false,
-	} {
-		if got := onlyRateWasTooLow(output); got != want {
-			t.Errorf("%q: got %t", output, got)
-		}
-	}
-}
-
 func TestOnlyATestThatMostlyHangsIsRepeatedAfterAPass(t *testing.T) {
 	const name = "e2e/TestA"
 	for _, c := range []struct {

@@ -53,14 +53,3 @@ func parseResult(suite, test, output string, exitedCleanly bool) result {
 	}
 	return r
 }
-
-// onlyRateWasTooLow reports whether a robustness scenario failed for its request rate and nothing else. Any other
-// failure may be a rare violation of consistency, which a repeat would hide.
-func onlyRateWasTooLow(output string) bool {
-	return strings.Contains(output, "Requiring minimal") && !robustnessError.MatchString(output)
-}
-
-// upstreamFile is the name under which etcd's main_test.go is compiled. It reports every error of validation.
-const upstreamFile = "upstream_test.go"
-
-var robustnessError = regexp.MustCompile(`(?m)^ +` + upstreamFile + `:\d+: |Error Trace:|^panic: `)

@@ -32,11 +32,8 @@ const (
 )
 
 // timed matches the tests that assert a latency, or that need both cores to meet a deadline.
-var timed = regexp.MustCompile(
-	`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation|CtlV3AuthFromKeyPerm)$`)
-
-// heavy also needs both cores, but is never repeated, because it looks for rare failures.
-const heavy = "/TestEtcdHealthyWithTinySnapshotCatchupEntries"
+var timed = regexp.MustCompile(`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation|` +
+	`CtlV3AuthFromKeyPerm|EtcdHealthyWithTinySnapshotCatchupEntries)$`)
 
 func TestMain(m *testing.M) {
 	optional.Tests("outside", "TestOutsideSuites")
@@ -53,7 +50,6 @@ type job struct {
 	result    result
 	surprises []string
 	listed    bool // it failed, or needed a setting
-	repeat    bool // it failed in a way that busy cores explain
 }
 
 // runner runs jobs and reports their results.
@@ -86,11 +82,9 @@ func TestOutsideSuites(t *testing.T) {
 	ctx, stop := signal.NotifyContext(t.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	for width := *jobs; width > 0; width-- {
-		r.runAll(ctx, filter(all, func(j *job) bool { return j.width() == width }), width, "")
+		r.runAll(ctx, filter(all, func(j *job) bool { return j.width() == width }), width)
 	}
-	repeated := filter(all, func(j *job) bool { return j.repeat })
-	r.runAll(ctx, repeated, 1, "repeated alone")
-	r.summarize(all, repeated)
+	r.summarize(all)
 }
 
 // selectJobs builds the suites that the arguments need, and returns the selected tests.
@@ -124,7 +118,7 @@ func filter(all []*job, keep func(*job) bool) []*job {
 // width is the number of tests that run at once while this one does.
 func (j *job) width() int {
 	switch {
-	case timed.MatchString(j.name), strings.HasSuffix(j.name, heavy):
+	case timed.MatchString(j.name):
 		return 1
 	case j.suite.name == "robust":
 		return min(2, *jobs)
@@ -132,23 +126,23 @@ func (j *job) width() int {
 	return *jobs
 }
 
-func (r runner) runAll(ctx context.Context, all []*job, width int, note string) {
+func (r runner) runAll(ctx context.Context, all []*job, width int) {
 	var pool errgroup.Group
 	pool.SetLimit(width)
 	for _, j := range all {
-		pool.Go(func() error { return r.run(ctx, j, note) })
+		pool.Go(func() error { return r.run(ctx, j) })
 	}
 	testkit.Check(r.t, pool.Wait())
 }
 
 // run runs one test and prints its line. It returns an error only after an interrupt, or if writing to the logs fails.
-func (r runner) run(ctx context.Context, j *job, note string) error {
+func (r runner) run(ctx context.Context, j *job) error {
 	limit, listed := timeout, r.expected.failures[j.name]
 	if listed.hangs {
 		limit = hangTimeout
 	}
 	// A robustness scenario saves its history and data directories there.
-	report := filepath.Join(r.logs, strings.NewReplacer("/", ".", " ", "-").Replace(strings.TrimSpace(j.name+" "+note)))
+	report := filepath.Join(r.logs, strings.ReplaceAll(j.name, "/", "."))
 	env := append(strings.Fields(listed.setting), "RESULTS_DIR="+report)
 	start := time.Now()
 	var output string
@@ -162,8 +156,7 @@ func (r runner) run(ctx context.Context, j *job, note string) error {
 	}
 	j.listed = len(j.result.failed) > 0 || listed.setting != ""
 	j.surprises = r.expected.surprises(j.name, j.result)
-	j.repeat = len(j.surprises) > 0 && (timed.MatchString(j.name) || onlyRateWasTooLow(output))
-	line := strings.TrimSpace(fmt.Sprintf("%-7s %s %.1fs %s", j.status(), j.name, time.Since(start).Seconds(), note))
+	line := fmt.Sprintf("%-7s %s %.1fs", j.status(), j.name, time.Since(start).Seconds())
 	if len(j.surprises) == 0 {
 		fmt.Println(line)
 		return os.RemoveAll(report)
@@ -185,7 +178,7 @@ func (j *job) status() string {
 	return "passed"
 }
 
-func (r runner) summarize(all, repeated []*job) {
+func (r runner) summarize(all []*job) {
 	fmt.Println()
 	for _, s := range suites {
 		counts := map[string]int{}
@@ -196,9 +189,6 @@ func (r runner) summarize(all, repeated []*job) {
 			fmt.Printf("%-20s %3d passed, %2d skipped, %d listed as failing, %d FAILED\n",
 				s.name, counts["passed"], counts["skipped"], counts["listed"], counts["FAILED"])
 		}
-	}
-	for _, j := range repeated {
-		fmt.Printf("repeated alone after a failure: %s (%s)\n", j.name, j.status())
 	}
 	for _, j := range all {
 		for _, surprise := range j.surprises {

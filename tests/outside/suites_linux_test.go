@@ -117,7 +117,7 @@ func patchedOlder(t *testing.T) string {
 // robustnessOverlay returns the file for -overlay that adds etcd's main_test.go to the package etcd/robustness.
 func robustnessOverlay(t *testing.T) string {
 	text, err := json.Marshal(struct{ Replace map[string]string }{map[string]string{
-		filepath.Join("robustness", upstreamFile): filepath.Join(moduleDir(t, etcdTests), "robustness", "main_test.go"),
+		filepath.Join("robustness", "upstream_test.go"): filepath.Join(moduleDir(t, etcdTests), "robustness", "main_test.go"),
 	}})
 	testkit.Check(t, err)
 	path := filepath.Join(t.TempDir(), "overlay.json")
