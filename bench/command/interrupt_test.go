@@ -3,9 +3,13 @@ package command_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
 )
@@ -22,6 +26,35 @@ func TestInterruptEndsARunWhoseClusterDoesNotRespond(t *testing.T) {
 	out := p.finish(1)
 	wantAll(t, out, "Totals until the interrupt", "the cluster does not respond", "del --prefix")
 	wantRates(t, out, "put")
+}
+
+func TestInterruptedFleetPrintsThePhasesThatHaveEnded(t *testing.T) {
+	t.Parallel()
+	d := startMember(t, process.NeedSluice(t))
+	c := connect(t, d)
+	p := start(t, nil, "bench", "--endpoints", d.Client, "--workload=fleet", "--nodes=20", "--period=5m")
+	p.await("the steady phase", func() bool { return hasUpdatedKey(t, c) })
+	must(t, p.cmd.Process.Signal(os.Interrupt))
+	out := p.finish(1)
+	wantAll(t, out, "Phases with 20 nodes until the interrupt", "marks fill ")
+	if strings.Contains(out, " steady ") || strings.Contains(out, "Result:") {
+		t.Errorf("a phase that has not ended is judged:\n%s", out)
+	}
+}
+
+// hasUpdatedKey reports whether the benchmark has written one of its keys twice, which a fill does not.
+func hasUpdatedKey(t *testing.T, c *clientv3.Client) bool {
+	t.Helper()
+	resp, err := c.Get(t.Context(), "/sluice-bench/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
+	must(t, err)
+	return slices.ContainsFunc(resp.Kvs, func(kv *mvccpb.KeyValue) bool { return kv.Version > 1 })
+}
+
+func TestFleetComparisonNamesBothServers(t *testing.T) {
+	d, saved := startMember(t, process.NeedSluice(t)), filepath.Join(t.TempDir(), "fleet.json")
+	args := []string{"--nodes=5", "--phases=steady", "--endpoints", d.Client}
+	startFleet(t, append(args, "--json", saved)...).finish(0)
+	wantAll(t, startFleet(t, append(args, "--against", saved)...).finish(0), "is from sluice-", "(before) to sluice-")
 }
 
 func TestOutputPathsAreCheckedBeforeTheRun(t *testing.T) {

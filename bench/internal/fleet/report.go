@@ -137,6 +137,18 @@ func (r *Result) Print(w *term.Writer) {
 	w.Linef("\n%s", strings.Join(r.summary(), "\n"))
 }
 
+// PrintUnfinished prints the phases of an interrupted trial, without a verdict.
+func (r *Result) PrintUnfinished(w *term.Writer) {
+	if r.Unfinished == nil || len(r.Unfinished.Phases) == 0 {
+		return
+	}
+	w.Linef("\nPhases with %s until the interrupt:", term.Count(r.Unfinished.Nodes, "node"))
+	for _, table := range r.Unfinished.Tables() {
+		w.Linef("")
+		w.Table(table)
+	}
+}
+
 // Draw adds the verdict to a report, and the main trial's phases, charts over time and tables. label starts each title.
 func (r *Result) Draw(report *htmlpage.Page, label string) {
 	t, level, lines := r.Main(), htmlpage.OK, r.summary()

@@ -98,7 +98,10 @@ func underLoad(name string) bool { return name != NameFill && name != NameMember
 
 // Result is the outcome of one trial, or of a search.
 type Result struct {
+	Server string `json:",omitempty"` // the first member's version
 	Trials []*Trial
+	// Unfinished is the trial that an error or an interrupt has ended, if it had begun.
+	Unfinished *Trial `json:"-"`
 	// Searched is set for a search. Most is then the largest number of nodes that passed, or 0.
 	Searched bool `json:",omitempty"`
 	Most     int  `json:",omitempty"`

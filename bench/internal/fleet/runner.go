@@ -83,6 +83,7 @@ func (r *Runner) Run(ctx context.Context, report func(*Trial)) (result *Result, 
 	try := func(nodes int, e ending) (passed bool, err error) {
 		t, err := r.trial(ctx, ForNodes(nodes), r.options.phases(), e)
 		if err != nil {
+			result.Unfinished = t
 			return false, err
 		}
 		result.Trials = append(result.Trials, t)

@@ -51,7 +51,8 @@ type trial struct {
 	changed atomic.Int64 // written by the fill, read for the progress line
 }
 
-// run takes the store through the phases. An error means that the trial could not be judged.
+// run takes the store through the phases. An error means that the trial could not be judged. After an interrupt,
+// the result has the phases that had ended.
 func (t *trial) run(ctx context.Context, phases []Phase) (*Trial, error) {
 	t.began, t.changes = t.now(), t.store.changes(t.model)
 	err := t.observe(ctx, Phase{name: NameFill, work: func(t *trial, ctx context.Context) error {
@@ -72,7 +73,8 @@ func (t *trial) run(ctx context.Context, phases []Phase) (*Trial, error) {
 	}
 	result.Bottleneck = machine{goruntime.GOMAXPROCS(0), t.started != nil}.bottleneck(result.Phases)
 	if ctx.Err() != nil {
-		return nil, ctx.Err()
+		result.Phases = result.Phases[:max(0, len(result.Phases)-1)] // the last one was cut short
+		return result, ctx.Err()
 	}
 	if reason, ok := errors.AsType[stopped](err); ok {
 		result.Stopped, err = string(reason), nil

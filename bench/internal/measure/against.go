@@ -15,15 +15,20 @@ func printAgainstHeading(w *term.Writer, began time.Time, earlier, current strin
 // printAgainstHeading also names both servers.
 func (r *StageResults) printAgainstHeading(w *term.Writer, before *StageResults) {
 	printAgainstHeading(w, before.Began, before.Load, r.Load)
-	w.Linef("The change is from %s to %s.", before.Run.label("before"), r.Run.label("now"))
+	w.Linef("%s", describeChange(before.Run.Server, r.Run.Server))
+}
+
+// describeChange names the servers of a comparison.
+func describeChange(before, now string) string {
+	return "The change is from " + label(before, "before") + " to " + label(now, "now") + "."
 }
 
 // label names a run by its server and its place in a comparison. Older files lack the server.
-func (r Run) label(when string) string {
-	if r.Server == "" {
+func label(server, when string) string {
+	if server == "" {
 		return when
 	}
-	return text.Printable(r.Server) + " (" + when + ")"
+	return text.Printable(server) + " (" + when + ")"
 }
 
 // describeEarlier returns the description of an earlier load, with a warning if it differs from the current one.

@@ -24,6 +24,8 @@ const (
 	fleetName    = "fleet"
 	fleetSummary = "a Kubernetes cluster of --nodes nodes, judged by Kubernetes' objectives"
 	quotaRemedy  = "Reduce --nodes or --period, or compact the cluster"
+
+	namingTimeout = 2 * time.Second
 )
 
 // FleetResults is the saved form of the fleet workload's results.
@@ -92,8 +94,26 @@ func (o *options) runFleet(ctx context.Context, memberFlags []string, each func(
 	if err != nil {
 		return nil, err
 	}
-	result, err := r.Run(ctx, each)
+	result, err := runNamed(ctx, r, r.Members(), each)
 	return result, errors.Join(err, r.Close())
+}
+
+// runNamed runs the fleet workload, and names the server in its result if the first member's metrics can be read.
+func runNamed(
+	ctx context.Context, r *fleet.Runner, members []*process.Daemon, each func(*fleet.Trial),
+) (*fleet.Result, error) {
+	var server string
+	if len(members) > 0 {
+		scraping, cancel := context.WithTimeout(ctx, namingTimeout)
+		defer cancel()
+		metrics, err := members[0].Scrape(scraping)
+		if err == nil {
+			server = readings(metrics).server()
+		}
+	}
+	result, err := r.Run(ctx, each)
+	result.Server = server
+	return result, err
 }
 
 // runFleet runs the fleet workload on a running cluster. Later runs reuse the objects.
@@ -103,7 +123,7 @@ func (t *target) runFleet(ctx context.Context, each func(*fleet.Trial)) (*fleet.
 			return t.remote.CheckRoom(ctx, t.session.Cluster, growth, quotaRemedy)
 		})
 	}
-	return t.runner.Run(ctx, each)
+	return runNamed(ctx, t.runner, t.daemons, each)
 }
 
 // fleetCommand is the stages command for the fleet workload.
@@ -122,7 +142,11 @@ func (o *stageOptions) fleetCommand(ctx context.Context) error {
 	w := term.NewWriter(o.Stdout)
 	w.Linef("%s", now.Load)
 	now.Fleet, err = o.measureFleet(ctx, w)
-	if now.Fleet == nil || len(now.Fleet.Trials) == 0 || ctx.Err() != nil {
+	if now.Fleet != nil && ctx.Err() != nil {
+		now.Fleet.PrintUnfinished(w)
+		return err
+	}
+	if now.Fleet == nil || len(now.Fleet.Trials) == 0 {
 		return err
 	}
 	if err != nil && now.Fleet.Searched {
@@ -136,7 +160,7 @@ func (o *stageOptions) fleetCommand(ctx context.Context) error {
 	o.describeRun(report, now.Began)
 	if before != nil {
 		report.Section("Against "+before.Began.Format(dateLayout), "Before: "+describeEarlier(before.Load, now.Load),
-			"Single runs, so the noise is not known.")
+			describeChange(before.Fleet.Server, now.Fleet.Server), "Single runs, so the noise is not known.")
 		earlier := before.Fleet.Figures()
 		for i, is := range now.Fleet.Figures() {
 			report.Bars(beforeAndNow(is.Name, earlier[i].Value, is.Value, chart.Number))
@@ -184,7 +208,7 @@ func (o *stageOptions) measureFleet(ctx context.Context, w *term.Writer) (*fleet
 
 func (r *FleetResults) printAgainst(w *term.Writer, before *FleetResults) {
 	printAgainstHeading(w, before.Began, before.Load, r.Load)
-	w.Linef("")
+	w.Linef("%s\n", describeChange(before.Fleet.Server, r.Fleet.Server))
 	t := term.Table{Head: []string{"measure", "before", "now", "change"}, Keys: 1}
 	earlier := before.Fleet.Figures()
 	for i, is := range r.Fleet.Figures() {

@@ -133,7 +133,7 @@ func (r *StageResults) drawAgainst(p *page.Page, before *StageResults, is Run) {
 	flags := strings.Join(append([]string{""}, before.Flags...), " ") // they are meant to differ
 	p.Section(title, "Before: "+describeEarlier(before.Load+flags, r.Load+flags),
 		"Whiskers span the throughput of each fifth of a run. Separate runs can differ by more; a sweep measures that.")
-	labels := []string{was.label("before"), is.label("now")}
+	labels := []string{label(was.Server, "before"), label(is.Server, "now")}
 	compare := func(title string, was, is float64, format func(float64) string) page.Bars {
 		bars := beforeAndNow(title, was, is, format)
 		bars.Rows[0].Label, bars.Rows[1].Label = labels[0], labels[1]

@@ -101,8 +101,8 @@ func (t *target) attach(ctx context.Context) error {
 	}
 	session.Interrupt = ctx
 	t.stopAnnouncing = context.AfterFunc(ctx, func() {
-		term.NewWriter(t.Stderr).Linef("\nCleaning up the cluster before exiting. A write that is still in flight can "+
-			"leave a key behind.\n%s", session.Removal())
+		term.NewWriter(t.Stderr).Linef("\nCleaning up the cluster before exiting. Writes that are still in flight can "+
+			"leave keys behind.\n%s", session.Removal())
 	})
 	return err
 }

@@ -44,6 +44,7 @@ type Cluster struct {
 	Exits <-chan *process.Daemon
 
 	temporary bool
+	slowDisk  SlowDisk
 	exits     chan *process.Daemon
 	watched   int              // the number of members that StartWatched has spawned
 	logStarts map[string]int64 // by name: where the latest run begins in the log file; nil without files
@@ -51,7 +52,7 @@ type Cluster struct {
 
 // New describes a cluster without starting it. After an error, nothing is left behind.
 func New(cfg Config) (_ *Cluster, err error) {
-	c := &Cluster{temporary: cfg.Dir == ""}
+	c := &Cluster{temporary: cfg.Dir == "", slowDisk: cfg.SlowDisk}
 	if cfg.Logs {
 		c.logStarts = map[string]int64{}
 	}

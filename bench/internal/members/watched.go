@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"sluice/bench/process"
 )
@@ -43,6 +44,10 @@ func (c *Cluster) startWatched(ctx context.Context) error {
 	}
 	if exit := c.Failure(); exit != nil {
 		return exit
+	}
+	if c.slowDisk.Delay >= time.Second {
+		return fmt.Errorf("the members did not become healthy within a minute. A start needs dozens of syncs, and %s: "+
+			"lower --slow-disk", &c.slowDisk)
 	}
 	return fmt.Errorf("the members did not become healthy within a minute%s", lastWords(c.log(c.Members[0])))
 }
