@@ -52,6 +52,9 @@ func TestExploratory(t *testing.T) {
 			switch server := &s.Cluster.ServerConfig; name {
 			case "BlackholeUntilSnapshot":
 				server.SnapshotCount, server.SnapshotCatchUpEntries = 50, 100
+				// The fault only mutes the streams on which a follower responds. etcd never gives them up. Sluice does
+				// after this timeout, and with the default of 5 s often recovers before it needs a snapshot.
+				s.Cluster.EnvVars = map[string]string{"ETCD_RAFT_READ_TIMEOUT": "30s"}
 			case "MemberDowngrade", "MemberDowngradeUpgrade":
 				server.SnapshotCatchUpEntries = e2e.DefaultConfig().ServerConfig.SnapshotCatchUpEntries
 			}
