@@ -3,7 +3,6 @@ package rules
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,13 +11,15 @@ import (
 
 func TestReleaseRepeatsOnlyJobsThatHaveNotPassedWithTheirInputs(t *testing.T) {
 	external.Need(t)
-	results := filepath.Join(t.TempDir(), "results.tsv")
-	// run runs the jobs a and b. The second ends with the given status.
-	run := func(inputs, status string) (ran, table string) {
-		cmd := exec.CommandContext(t.Context(), "bash", "-c", `source ../../.ci/results; touch "$results"
-			job $0 a printf a; job $0 b sh -c "printf b; exit $1"; echo; print_results`, inputs, status)
-		cmd.Env = append(os.Environ(), "results="+results, "binaries="+t.TempDir())
-		out, err := cmd.CombinedOutput()
+	clone := t.TempDir()
+	// run commits the inputs, and runs the jobs a and b. The second ends with the given command.
+	run := func(inputs, end string) (ran, table string) {
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", `source ../../.ci/results; cd "$2"; git init -q
+			echo $0 >inputs; git add inputs; git -c user.name=test -c user.email= commit -q --allow-empty -m inputs
+			record_results recorded
+			job $tree a printf a; job $tree b sh -c "printf b; $1"; echo; print_results`, inputs, end, clone)
+		cmd.Env = append(os.Environ(), "binaries="+t.TempDir(), "GIT_CONFIG_GLOBAL="+os.DevNull)
+		out, err := cmd.Output()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -26,16 +27,17 @@ func TestReleaseRepeatsOnlyJobsThatHaveNotPassedWithTheirInputs(t *testing.T) {
 		return ran, table
 	}
 	for i, step := range []struct {
-		inputs, status, ran string
-		passed, failures    int
+		inputs, end, ran string
+		passed, failures int
 	}{
-		{"old", "130", "ab", 1, 0},
-		{"old", "1", "b", 1, 1},
-		{"old", "0", "b", 2, 1},
-		{"old", "0", "", 2, 1},
-		{"new", "0", "ab", 2, 1},
+		{"old", "exit 130", "ab", 1, 0},
+		{"old", "exit 1", "b", 1, 1},
+		{"old", "exit 0", "b", 2, 1},
+		{"old", "exit 0", "", 2, 1},
+		{"new", "echo edited >inputs", "ab", 1, 1},
+		{"new", "exit 0", "b", 2, 1},
 	} {
-		ran, table := run(step.inputs, step.status)
+		ran, table := run(step.inputs, step.end)
 		jobs, failures, _ := strings.Cut(table, "Failures")
 		if ran != step.ran || strings.Count(jobs, "passed") != step.passed || strings.Count(failures, " b ") != step.failures {
 			t.Errorf("run %d: got the jobs %q, want %+v:\n%s", i, ran, step, table)
