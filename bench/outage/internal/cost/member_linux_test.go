@@ -9,7 +9,8 @@ import (
 )
 
 func TestMemberAboveItsMemoryBoundIsKilled(t *testing.T) {
-	m := &member{Daemon: &process.Daemon{Under: []string{"sh", "-c", "exec sleep 600"}}, bytesMax: runawayBytes}
+	sleeper := []string{"/bin/sh", "-c", "exec /bin/sleep 600"} // the PATH may have only Go
+	m := &member{Daemon: &process.Daemon{Under: sleeper}, bytesMax: runawayBytes}
 	err := m.start()
 	if err != nil {
 		t.Fatal(err)
