@@ -204,7 +204,7 @@ func TestMetricsExist(t *testing.T) {
 func exists(series []string, labels string) bool {
 	return slices.ContainsFunc(series, func(s string) bool {
 		for _, pair := range equality.FindAllString(labels, -1) {
-			if !strings.Contains(s, pair) {
+			if !strings.Contains(s, pair) && !strings.HasPrefix(pair, "job=") { // Prometheus adds the job
 				return false
 			}
 		}
