@@ -33,6 +33,9 @@
 // The logs of unexpected results are kept in CI_LOGS, or else in a new temporary directory, which the run prints. A
 // failed robustness scenario also leaves its history and data directories there.
 //
+// etcd's linearizability check can time out if many concurrent writes have an unknown outcome. The scenario then fails
+// without a verdict. Before you run it again, check the saved history against the order of the writes in the saved log.
+//
 // # Isolation
 //
 // The tests use fixed ports, so each one gets its own network and process namespaces, and a timeout. This needs Linux,

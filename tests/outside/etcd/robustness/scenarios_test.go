@@ -52,9 +52,6 @@ func TestExploratory(t *testing.T) {
 			switch server := &s.Cluster.ServerConfig; name {
 			case "BlackholeUntilSnapshot":
 				server.SnapshotCount, server.SnapshotCatchUpEntries = 50, 100
-				// The fault only mutes the streams on which a follower responds. etcd never gives them up. Sluice does
-				// after this timeout, and with the default of 5 s often recovers before it needs a snapshot.
-				s.Cluster.EnvVars = map[string]string{"ETCD_RAFT_READ_TIMEOUT": "30s"}
 			case "MemberDowngrade", "MemberDowngradeUpgrade":
 				server.SnapshotCatchUpEntries = e2e.DefaultConfig().ServerConfig.SnapshotCatchUpEntries
 			}
@@ -97,6 +94,11 @@ func run(t *testing.T, s scenarios.TestScenario) {
 			return
 		}
 		e2e.BeforeTest(t)
+		if s.Failpoint == failpoint.BlackholeUntilSnapshot {
+			// The fault only mutes the streams on which a follower responds. etcd never gives them up. Sluice does
+			// after this timeout, and with the default of 5 s often recovers before it needs a snapshot.
+			s.Cluster.EnvVars = map[string]string{"ETCD_RAFT_READ_TIMEOUT": "30s"}
+		}
 		s.Cluster.Logger = zaptest.NewLogger(t)
 		cluster, err := e2e.NewEtcdProcessCluster(t.Context(), t, e2e.WithConfig(&s.Cluster))
 		if err != nil {
