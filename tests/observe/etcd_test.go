@@ -91,11 +91,12 @@ func steps() []step {
 }
 
 // tells takes all steps with a daemon, each as a trace of its own, and returns the spans that etcd has of them.
-func tells(t *testing.T, program string) (list []told) {
+func tells(t *testing.T, program string, flags ...string) (list []told) {
 	t.Helper()
 	r := &receiver{}
 	r.serve(t)
 	d := testkit.Member(t, program, "--enable-distributed-tracing", "--distributed-tracing-address="+r.address)
+	d.Extra = append(d.Extra, flags...)
 	testkit.Start(t, d)
 	client, err := d.Connect()
 	if err != nil {
@@ -131,7 +132,8 @@ func TestSpansAsEtcd(t *testing.T) {
 	longtest.Only(t)
 	tools := process.NeedOracle(t)
 	program := testkit.Sluice(t)
-	want, got := tells(t, tools.Etcd), tells(t, program)
+	// A request that is traced for being slow or queued has further attributes, which give the reason.
+	want, got := tells(t, tools.Etcd), tells(t, program, "--trace-slow=0", "--trace-queued=0")
 	for i, w := range want {
 		if g := got[i]; g.name != w.name || !maps.Equal(g.attributes, w.attributes) || !slices.Equal(g.events, w.events) {
 			t.Errorf("%d\n got %+v\nwant %+v", i, g, w)
