@@ -31,7 +31,7 @@ type closingStream struct{ grpc.ClientStream }
 func (s closingStream) RecvMsg(m any) error { return stoppedIfClosing(s.ClientStream.RecvMsg(m)) }
 
 func stoppedIfClosing(err error) error {
-	if errors.Is(err, grpc.ErrClientConnClosing) { //nolint:staticcheck // its code also means that the caller has left
+	if errors.Is(err, grpc.ErrClientConnClosing) { //nolint:staticcheck // the code Canceled alone is ambiguous
 		return rpctypes.ErrGRPCStopped
 	}
 	return err
