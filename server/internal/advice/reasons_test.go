@@ -170,6 +170,17 @@ func wal(batchBytes, busyShare float64) change {
 	}
 }
 
+// uses sets the share of a machine that the members use together, and that of the time in which they write the database.
+func uses(cpuShare, databaseShare float64) change {
+	return func(members []Member) {
+		for _, m := range members {
+			cpu := &m.Meters.CPU
+			cpu.Used = time.Duration(cpuShare * float64(cpu.Wall) * float64(cpu.Procs) / float64(len(members)))
+			m.Meters.Stages["backend"] = Stage{Batches: Timing{100, databaseShare * m.Meters.Seconds}}
+		}
+	}
+}
+
 func TestLimitIsRaisedOnlyIfThereIsRoomBehindIt(t *testing.T) {
 	const large = 2 * efficientSyncBytes
 	flooded, window := surveys(tally{"flood m1": 100}), hold("flight-bytes", 0.9)
@@ -178,6 +189,14 @@ func TestLimitIsRaisedOnlyIfThereIsRoomBehindIt(t *testing.T) {
 	checkReasons(t, []adviceCase{
 		{"large writes that wait for syncs", []change{flooded, window, wal(large, 0.7)}, "flight-bytes=2MiB", ""},
 		{"the same on full cores", []change{flooded, window, wal(large, 0.7), ownLoad}, "flood", ""},
+		{"the same on half-used cores", []change{flooded, window, wal(large, 0.66), uses(0.53, 0.42)},
+			"flight-bytes=2MiB", ""},
+		{"the same with fast cores, which leave the disk few gaps", []change{
+			flooded, window, wal(large, 0.85), uses(0.1, 0.2),
+		}, "flight-bytes=2MiB", ""},
+		{"the same on a disk without gaps", []change{flooded, window, wal(large, 0.95), uses(0.1, 0.2)}, "flood", ""},
+		{"the same when the database barely keeps up", []change{flooded, window, wal(large, 0.76), uses(0.3, 0.77)},
+			"flood", ""},
 		{"the same on a fast disk", []change{flooded, window, wal(large, 0.1)}, "flood", ""},
 		{"another limit before that disk", []change{flooded, hold("mailbox-propose", 0.9), wal(large, 0.7)}, "flood", ""},
 		{"default limit on a long link", []change{linked, longLink, hold("mailbox-propose", 0.9)},

@@ -56,13 +56,12 @@ func cpuPressure(m Member) float64 {
 	return max(share/starved, m.Meters.cpuUsed()/saturated, m.Meters.busy(m.Meters.busiestStage())/saturated)
 }
 
-// usesItsCPU reports whether the members themselves use most of a machine, which they may share, or of a CPU limit.
-func (c *cluster) usesItsCPU() bool {
-	var used float64
+// ownCPU returns the part of a machine, which they may share, or of a CPU limit that the members themselves use.
+func (c *cluster) ownCPU() (used float64) {
 	for _, m := range c.members {
 		used += m.Meters.cpuUsed() + ratio(m.Meters.CPU.Throttled.Seconds(), m.Meters.CPU.Wall.Seconds())
 	}
-	return used >= 0.5
+	return used
 }
 
 // quorumWait returns the mean time for which the leader waits for the others after its own sync.

@@ -152,11 +152,14 @@ func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
 		l.setting != "read-budget-bytes" && ratio(wal.Bytes, wal.Disk.Count) >= efficientSyncBytes
 }
 
-// waitsForSyncs reports whether a member's disk is its main cost and still has time to spare, as have the CPUs. Each
-// sync could then cover more writes.
+// waitsForSyncs reports whether the fixed cost of a sync is a member's main cost, so that each sync could cover more
+// writes. The database writer tells that from a lack of bandwidth: it moves the same bytes in large transactions, so it
+// is idle for much of the time only if the disk and the CPUs could move more. A WAL that is never idle may be on a
+// disk of its own, about which the writer says nothing.
 func (c *cluster) waitsForSyncs(m Member) bool {
+	const walBusyMax, othersBusyMax = 0.9, 2.0 / 3
 	busy := m.Meters.diskBusy()
-	return busy >= saturated/2 && busy < saturated && !c.usesItsCPU()
+	return busy >= saturated/2 && busy < walBusyMax && max(m.Meters.busy("backend"), c.ownCPU()) < othersBusyMax
 }
 
 // efficientBatch is the number of requests from which a larger proposal batch saves next to nothing.

@@ -27,7 +27,7 @@ func sampled(m Member) float64 {
 func (c *cluster) tracingCost() *diagnosis {
 	m, share := c.worst(sampled)
 	if share*perMillion < costlyRate || c.requests.Count < costlyRequestsMin*c.seconds ||
-		c.resource() != CPU || !c.usesItsCPU() || c.useOf(c.suspects[0]) != anyWork {
+		c.resource() != CPU || c.ownCPU() < 0.5 || c.useOf(c.suspects[0]) != anyWork {
 		return nil
 	}
 	cpu := c.largest()
