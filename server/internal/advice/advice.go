@@ -16,7 +16,8 @@
 //
 // A setting is recommended only if work measurably waits at its limit. A limit also makes work wait when the disk or
 // the CPU behind it is saturated. Raising it then only moves the queue, so the resource is reported instead. The
-// exception is a tightened watch mailbox: moving that queue is what lets writes finish sooner.
+// exceptions are a disk that has bandwidth to spare for larger syncs, and a tightened watch mailbox: moving that queue
+// is what lets writes finish sooner.
 //
 // A wait matters from 15% of the request time, or 5% at a limit that is tighter than its default. A mailbox between two
 // stages otherwise counts only for the time in which it is full and the next stage is idle.

@@ -170,7 +170,7 @@ func wal(batchBytes, busyShare float64) change {
 	}
 }
 
-// uses sets the share of a machine that the members use together, and that of the time in which they write the database.
+// uses sets the share of a machine that the members use together, and how busy their database writers are.
 func uses(cpuShare, databaseShare float64) change {
 	return func(members []Member) {
 		for _, m := range members {
@@ -191,6 +191,7 @@ func TestLimitIsRaisedOnlyIfThereIsRoomBehindIt(t *testing.T) {
 		{"the same on full cores", []change{flooded, window, wal(large, 0.7), ownLoad}, "flood", ""},
 		{"the same on half-used cores", []change{flooded, window, wal(large, 0.66), uses(0.53, 0.42)},
 			"flight-bytes=2MiB", ""},
+		{"the same on nearly full cores", []change{flooded, window, wal(large, 0.66), uses(0.68, 0.42)}, "flood", ""},
 		{"the same with fast cores, which leave the disk few gaps", []change{
 			flooded, window, wal(large, 0.85), uses(0.1, 0.2),
 		}, "flight-bytes=2MiB", ""},

@@ -153,9 +153,9 @@ func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
 }
 
 // waitsForSyncs reports whether the fixed cost of a sync is a member's main cost, so that each sync could cover more
-// writes. The database writer tells that from a lack of bandwidth: it moves the same bytes in large transactions, so it
-// is idle for much of the time only if the disk and the CPUs could move more. A WAL that is never idle may be on a
-// disk of its own, about which the writer says nothing.
+// writes. A busy WAL does not show that, because a lack of bandwidth keeps it busy too. The database writer moves the
+// same bytes in large transactions, so if it is often idle, the disk and the CPUs could move more. A WAL that is never
+// idle may be on a disk of its own, about which the writer says nothing.
 func (c *cluster) waitsForSyncs(m Member) bool {
 	const walBusyMax, othersBusyMax = 0.9, 2.0 / 3
 	busy := m.Meters.diskBusy()
