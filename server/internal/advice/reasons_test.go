@@ -186,6 +186,7 @@ func TestLimitIsRaisedOnlyIfThereIsRoomBehindIt(t *testing.T) {
 	flooded, window := surveys(tally{"flood m1": 100}), hold("flight-bytes", 0.9)
 	longLink := func(m []Member) { m[0].Meters.Quorum = Timing{100, 7} }
 	linked := surveys(tally{"network m2": 100})
+	slowPeer := func(m []Member) { wal(16*large, 0.7)(m[2:]) }
 	checkReasons(t, []adviceCase{
 		{"large writes that wait for syncs", []change{flooded, window, wal(large, 0.7)}, "flight-bytes=2MiB", ""},
 		{"the same on full cores", []change{flooded, window, wal(large, 0.7), ownLoad}, "flood", ""},
@@ -199,6 +200,18 @@ func TestLimitIsRaisedOnlyIfThereIsRoomBehindIt(t *testing.T) {
 		{"the same when the database barely keeps up", []change{flooded, window, wal(large, 0.76), uses(0.3, 0.77)},
 			"flood", ""},
 		{"the same on a fast disk", []change{flooded, window, wal(large, 0.1)}, "flood", ""},
+		{"the same on the only slow disk, for which the window does not wait", []change{
+			flooded, window, wal(10*large, 0.83), uses(0.5, 0.49),
+		}, "flood", ""},
+		{"the same beside a member with such a disk", []change{flooded, window, wal(large, 0.7), slowPeer}, "flood", ""},
+		{"syncs that already cover the writes of several members", []change{flooded, window, wal(1.4*large, 0.8)},
+			"flood", ""},
+		{"a wider window that still limits the syncs", []change{
+			flooded, set("flight-bytes", "2MiB"), window, wal(4*large, 0.7),
+		}, "flight-bytes=8MiB", ""},
+		{"a wide window before a disk that has fallen behind", []change{
+			flooded, set("flight-bytes", "8MiB"), window, hold("raft-unsynced-bytes", 0.85), wal(12*large, 0.87),
+		}, "flood", ""},
 		{"another limit before that disk", []change{flooded, hold("mailbox-propose", 0.9), wal(large, 0.7)}, "flood", ""},
 		{"default limit on a long link", []change{linked, longLink, hold("mailbox-propose", 0.9)},
 			"mailbox-propose=16384", ""},

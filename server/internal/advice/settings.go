@@ -159,7 +159,23 @@ func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
 func (c *cluster) waitsForSyncs(m Member) bool {
 	const walBusyMax, othersBusyMax = 0.9, 2.0 / 3
 	busy := m.Meters.diskBusy()
-	return busy >= saturated/2 && busy < walBusyMax && max(m.Meters.busy("backend"), c.ownCPU()) < othersBusyMax
+	return busy >= saturated/2 && busy < walBusyMax && max(m.Meters.busy("backend"), c.ownCPU()) < othersBusyMax &&
+		c.windowLimitsSyncs()
+}
+
+// windowLimitsSyncs reports whether flight-bytes is what keeps every member's syncs small. A sync covers more than one
+// window if several members take writes, or if writes commit without it because the other disks are faster. More
+// throughput would leave such a disk further behind.
+func (c *cluster) windowLimitsSyncs() bool {
+	const margin = 1.25 // a window can be exceeded by one request
+	_, window := c.worst(func(m Member) float64 {
+		size, _ := value("flight-bytes", m)
+		return float64(size)
+	})
+	return !slices.ContainsFunc(c.members, func(m Member) bool {
+		wal, behind := m.Meters.Stages["persist"], m.Meters.Gates["raft-unsynced-bytes"]
+		return ratio(wal.Bytes, wal.Disk.Count) > margin*window || ratio(behind.Closed, m.Meters.Seconds) >= significant
+	})
 }
 
 // efficientBatch is the number of requests from which a larger proposal batch saves next to nothing.
