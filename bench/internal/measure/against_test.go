@@ -11,6 +11,7 @@ import (
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/term"
+	"sluice/server/tune"
 )
 
 func TestComparingDifferentLoadsWarns(t *testing.T) {
@@ -46,6 +47,7 @@ func TestFlagsThatShapeALoadAreInItsDescription(t *testing.T) {
 func TestComparisonNamesBothServersAndComesFirstInTheReport(t *testing.T) {
 	before := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 1, Server: "etcd 3.7.4"}}
 	now := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 2, Server: "sluice-1.2.3"}}
+	now.Run.Advice = &tune.Advice{Summary: "Raise it."}
 	subject := &target{options: &options{workloads: load.Workloads()[:1]}}
 	if screen := now.screen(subject, before); !strings.Contains(screen, "etcd 3.7.4 (before) to sluice-1.2.3 (now)") {
 		t.Errorf("the screen does not name the servers:\n%s", screen)
@@ -55,7 +57,10 @@ func TestComparisonNamesBothServersAndComesFirstInTheReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	report, err := os.ReadFile(path)
-	if top, _, _ := strings.Cut(string(report), "What was run"); err != nil || !strings.Contains(top, "etcd 3.7.4") {
-		t.Errorf("the report does not begin with the comparison: %v\n%s", err, top)
+	for _, later := range []string{"Raise it.", "What was run"} {
+		top, _, found := strings.Cut(string(report), later)
+		if !found || !strings.Contains(top, "etcd 3.7.4") || !strings.Contains(top, "throughput +100.0 %") {
+			t.Errorf("the comparison does not come before %q: %v\n%s", later, err, top)
+		}
 	}
 }

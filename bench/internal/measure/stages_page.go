@@ -57,7 +57,7 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 		names, rates.Y = append(names, run.Workload), append(rates.Y, run.Rate)
 		results = append(results, fmt.Sprintf("%s: %.0f ops/s at a p99 of %s", run.Workload, run.Rate, page.Duration(run.P99)))
 	}
-	p.Verdict(page.Plain, strings.Join(results, "; "), nil)
+	p.Verdict(page.Plain, strings.Join(results, "; "), r.summarizeChanges(before))
 	t.drawAdvice(p, r.runs())
 	if before != nil {
 		for _, run := range r.runs() {
