@@ -44,6 +44,7 @@ func TestBadSlowDisksAreUsageErrors(t *testing.T) {
 		"local --slow-disk leader=1ms":                  "such as m1=300ms",
 		"local --slow-disk m0=1ms":                      "such as m1=300ms",
 		"local --slow-disk m4=1ms":                      "needs --members 4 or more",
+		"local --slow-disk m1=1ms --slow-disk m2=1ms":   "only once",
 		"bench --slow-disk m2=1ms":                      "needs --members 2 or more",
 		"bench --slow-disk 2ms --endpoints 127.0.0.1:1": "cannot be used with --endpoints",
 	} {

@@ -93,7 +93,12 @@ func (s *Set) RTT(d *time.Duration) {
 // SlowDisk adds the flag that slows the members' syncs.
 func (s *Set) SlowDisk(disk *members.SlowDisk) {
 	s.Func("slow-disk", "add this `delay` to the syncs of all members, such as 5ms, or of one, such as m1=300ms. Needs "+
-		"Linux 5.19", disk.Set)
+		"Linux 5.19", func(text string) error {
+		if *disk != (members.SlowDisk{}) {
+			return errors.New("give it only once, for one member or for all")
+		}
+		return disk.Set(text)
+	})
 }
 
 // CheckRTT rejects a round trip for a cluster that has no links.
