@@ -17,10 +17,12 @@
 //     has.
 //  5. Commit, and run ".ci/run release" until every job has passed. It takes several hours, and resumes.
 //  6. Find the cause of each failure in its table. One that does not recur can still be a fault of the product.
-//  7. Tag that commit with "v" and the version, run this command on it, and publish the directory dist.
-//  8. In the next commit, add the release to internal/releases, name its commit in the rolling upgrade of .ci/tiers,
-//     and run "go test ./tests/api -rewrite" and "go test ./server/cmd/sluice -run ScriptsAgree -record" in the long
-//     form.
+//  7. Tag that commit with "v" and the version, run this command on it with your name and address in -maintainer, and
+//     publish the directory dist.
+//  8. In the next commit, start a new section "Unreleased". Add the release to internal/releases, where it takes over
+//     SLUICE_LATEST_RELEASE and its predecessor gets a variable of its own. Name its commit in the rolling upgrade of
+//     .ci/tiers, and run "go test ./tests/api -rewrite" and "go test ./server/cmd/sluice -run ScriptsAgree -record" in
+//     the long form.
 //  9. For each file or format that the release has added, add a test that opens what it has stored to .ci/tiers.
 package main
 
