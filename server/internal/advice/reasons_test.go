@@ -209,6 +209,16 @@ func TestLimitIsRaisedOnlyIfThereIsRoomBehindIt(t *testing.T) {
 		{"a wider window that still limits the syncs", []change{
 			flooded, set("flight-bytes", "2MiB"), window, wal(4*large, 0.7),
 		}, "flight-bytes=8MiB", ""},
+		{"a slow disk beside an idle member with a wide window", []change{
+			flooded, window, wal(10*large, 0.83), func(m []Member) { m[1].Settings["flight-bytes"] = "8MiB" },
+		}, "flood", ""},
+		{"requests that each exceed the window", []change{flooded, window, func(m []Member) {
+			m[0].Meters.Stages["persist"] = Stage{Disk: Timing{1000, 7}, Items: 1000, Bytes: 1000 << 20}
+		}}, "flight-bytes=2MiB", ""},
+		{"a wide window beside a member whose WAL writes are at their limit", []change{
+			flooded, set("flight-bytes", "8MiB"), window, wal(12*large, 0.7), slowPeer,
+			func(m []Member) { m[2].Meters.Gates["batch-persist-bytes"] = Gate{Closed: 9} },
+		}, "flood", ""},
 		{"a wide window before a disk that has fallen behind", []change{
 			flooded, set("flight-bytes", "8MiB"), window, hold("raft-unsynced-bytes", 0.85), wal(12*large, 0.87),
 		}, "flood", ""},

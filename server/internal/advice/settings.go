@@ -160,21 +160,20 @@ func (c *cluster) waitsForSyncs(m Member) bool {
 	const walBusyMax, othersBusyMax = 0.9, 2.0 / 3
 	busy := m.Meters.diskBusy()
 	return busy >= saturated/2 && busy < walBusyMax && max(m.Meters.busy("backend"), c.ownCPU()) < othersBusyMax &&
-		c.windowLimitsSyncs()
+		c.windowLimitsSyncs(m)
 }
 
-// windowLimitsSyncs reports whether flight-bytes is what keeps every member's syncs small. A sync covers more than one
-// window if several members take writes, or if writes commit without it because the other disks are faster. More
-// throughput would leave such a disk further behind.
-func (c *cluster) windowLimitsSyncs() bool {
-	const margin = 1.25 // a window can be exceeded by one request
-	_, window := c.worst(func(m Member) float64 {
-		size, _ := value("flight-bytes", m)
-		return float64(size)
-	})
+// windowLimitsSyncs reports whether the flight-bytes of writer is what keeps the syncs of all metered members small. It
+// is not if a sync covers more than one window, or if a member's WAL has a backlog. Then several members take writes,
+// or one disk is slower than the others, and more throughput would leave it further behind.
+func (c *cluster) windowLimitsSyncs(writer Member) bool {
+	const margin = 1.25 // for entry headers and other members' occasional writes
+	window, _ := value("flight-bytes", writer)
 	return !slices.ContainsFunc(c.members, func(m Member) bool {
-		wal, behind := m.Meters.Stages["persist"], m.Meters.Gates["raft-unsynced-bytes"]
-		return ratio(wal.Bytes, wal.Disk.Count) > margin*window || ratio(behind.Closed, m.Meters.Seconds) >= significant
+		wal := m.Meters.Stages["persist"]
+		inFlight := max(float64(window), ratio(wal.Bytes, wal.Items)) // a single request may exceed the window
+		backlog := max(m.Meters.Gates["raft-unsynced-bytes"].Closed, m.Meters.Gates["batch-persist-bytes"].Closed)
+		return ratio(wal.Bytes, wal.Disk.Count) > margin*inFlight || ratio(backlog, m.Meters.Seconds) >= significant
 	})
 }
 
