@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -146,6 +147,7 @@ func (p *peer) deliver(ctx context.Context, in Input) error {
 
 // attach makes s the stream that this member writes to, in place of the last one of its kind.
 func (p *peer) attach(s *stream) {
+	p.linkDialled()
 	if old := p.streams[s.kind].Swap(s); old != nil {
 		p.log.Warn("closed TCP streaming connection with remote peer",
 			zap.String("stream-writer-type", s.kind.logName()))
@@ -182,7 +184,8 @@ func (p *peer) detachAll() {
 // link is the standing of the streams that this member has dialled.
 type link struct {
 	up       [kinds]bool
-	since    time.Time // of the first that is up
+	since    time.Time // when the connection began; zero while no stream is up
+	dialled  time.Time // the peer's first dial after the last failure of these streams; zero if there was none
 	armed    bool      // one was up since Gone was last reported
 	lastGone time.Time
 	warned   bool  // a failure was logged since one was last up
@@ -201,6 +204,16 @@ func (l *link) count() int {
 
 func (p *peer) activeSince() time.Time { return *p.since.Load() }
 
+// linkDialled records that the peer has connected a stream to this member. As in etcd, the connection counts from then,
+// unless a dial or stream of this member fails afterwards. The peer can be ready before this member dials it again.
+func (p *peer) linkDialled() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.link.dialled.IsZero() {
+		p.link.dialled = time.Now()
+	}
+}
+
 // linkUp notes that the stream of kind k from the member is up.
 func (p *peer) linkUp(k kind) {
 	p.mu.Lock()
@@ -208,7 +221,7 @@ func (p *peer) linkUp(k kind) {
 	first := l.count() == 0
 	l.up[k], l.armed, l.warned = true, true, false
 	if first {
-		l.since = time.Now()
+		l.since = cmp.Or(l.dialled, time.Now())
 		p.since.Store(new(l.since))
 	}
 	p.mu.Unlock()
@@ -224,7 +237,7 @@ func (p *peer) linkUp(k kind) {
 func (p *peer) linkDown(k kind, err error) {
 	p.mu.Lock()
 	l := &p.link
-	l.up[k], l.failed = false, err
+	l.up[k], l.failed, l.dialled = false, err, time.Time{}
 	last := l.count() == 0
 	if last {
 		l.since = time.Time{}
@@ -249,7 +262,7 @@ func (p *peer) linkDown(k kind, err error) {
 // linkFailed notes that a stream could not be dialled, and logs the first such failure of a row.
 func (p *peer) linkFailed(k kind, err error) {
 	p.mu.Lock()
-	p.link.failed = err
+	p.link.failed, p.link.dialled = err, time.Time{}
 	warn := p.link.count() == 0 && !p.link.warned
 	if warn {
 		p.link.warned = true
