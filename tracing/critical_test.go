@@ -30,14 +30,55 @@ func TestTheCriticalPathFindsTheSlowStageAtAnyTiming(t *testing.T) {
 			Append: Stamp{In: at[4], Out: at[5]}, Persist: Stamp{In: at[6], Out: at[8], Sync: time.Duration(at[8] - at[7])},
 			Commit: Stamp{Out: at[5+rng.IntN(5)]}, Apply: Stamp{In: at[10], Out: at[11]},
 		}
-		b.request(&pendingPart{request: &request{trip: trip, op: Operation{Name: "put"}}}, &story)
-		var trace traces.Trace
-		for _, s := range b.spans {
-			trace = append(trace,
-				traces.Span{ID: string(s.ID[:]), Parent: string(s.Parent[:]), Name: s.Name, Start: s.Start, End: s.End})
+		checkCriticalPath(t, b, trip, story)
+	}
+}
+
+// A follower's sync runs beside the quorum, so it can take most of a put's time without delaying it.
+func TestTheCriticalPathOfAFollowerWithSeveralSlowStages(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: NewTrails(0)}, members: make([]Fellow, 3)}
+	after := func(at int64) int64 {
+		if rng.IntN(5) == 0 {
+			at += rng.Int64N(int64(time.Millisecond))
 		}
-		if err := trace.Check(); err != nil {
-			t.Fatalf("%v:\n%v", err, trace)
+		return at + 1 + rng.Int64N(3000)
+	}
+	for range 20000 {
+		trip := Trip{Context: newTrace(1), Arrived: int64(time.Second), Index: 7}
+		trip.Queued = after(trip.Arrived)
+		trip.Taken = after(trip.Queued)
+		trip.Handed = after(trip.Taken)
+		story := Story{Append: Stamp{In: after(trip.Handed), Peer: 2}}
+		story.Append.Out = after(story.Append.In)
+		story.Persist.In = after(story.Append.Out)
+		written := after(story.Persist.In)
+		story.Persist.Out = after(written)
+		story.Persist.Write = time.Duration(written - story.Persist.In)
+		story.Persist.Sync = time.Duration(story.Persist.Out - written)
+		story.Commit.Out = after(story.Append.Out)
+		if story.Commit.Out < story.Persist.Out {
+			story.Commit.Bytes = 1 // applied before the sync
 		}
+		story.Apply.In = after(story.Commit.Out)
+		story.Apply.Out = after(story.Apply.In)
+		trip.Done = after(story.Apply.Out)
+		trip.Ended = after(trip.Done)
+		checkCriticalPath(t, b, trip, story)
+	}
+}
+
+func checkCriticalPath(t *testing.T, b *spanBuilder, trip Trip, story Story) {
+	t.Helper()
+	b.request(&pendingPart{request: &request{trip: trip, op: Operation{Name: "put"}}}, &story)
+	var trace traces.Trace
+	for _, s := range b.spans {
+		trace = append(trace, traces.Span{
+			ID: string(s.ID[:]), Parent: string(s.Parent[:]), Name: s.Name, Start: s.Start, End: s.End,
+			Follows: s.Link != nil && s.Link.Span == s.Parent,
+		})
+	}
+	if err := trace.Check(); err != nil {
+		t.Fatalf("%v:\n%v", err, trace)
 	}
 }

@@ -85,6 +85,7 @@ func (t Trace) CriticalPath() map[string]time.Duration {
 
 // Check verifies the rules that Jaeger's critical path needs. The trace is one tree, and its root has no link. Each
 // stage of the serving member that took most of the request's time is on the path, or else the other members are.
+// The exception is a sync that the request did not wait for.
 func (t Trace) Check() error {
 	root, roots := t.Root()
 	if roots != 1 || root.Links > 0 {
@@ -102,11 +103,24 @@ func (t Trace) Check() error {
 		besidePeers := slices.Contains([]string{"persist-wait", "persist", "write", "fsync", "quorum"}, s.Name)
 		within := s.Member == root.Member && s.Start >= root.Start && s.End <= root.End
 		slow := 2*s.Took() > root.Took() && s.Took() > 10*time.Microsecond
-		if _, on := path[s.ID]; within && slow && !on && !concurrent && (!besidePeers || !throughPeers) {
+		required := within && slow && !concurrent && (!besidePeers || !throughPeers)
+		if _, on := path[s.ID]; required && !on && !t.inLateSync(s) {
 			return fmt.Errorf("the critical path misses %s, which took %v of %v", s.Name, s.Took(), root.Took())
 		}
 	}
 	return nil
+}
+
+// inLateSync reports whether s belongs to a sync that is marked as off the critical path, and whose times justify the
+// mark: it was still running when its member passed the entry on to apply.
+func (t Trace) inLateSync(s Span) bool {
+	marked := slices.ContainsFunc(t, func(p Span) bool { return p.Follows && (p.ID == s.ID || p.ID == s.Parent) })
+	return marked && slices.ContainsFunc(t, func(sync Span) bool {
+		synced := sync.End + int64(time.Microsecond) // every span is exported this much shorter
+		return sync.Follows && sync.Member == s.Member && slices.ContainsFunc(t, func(next Span) bool {
+			return next.Member == s.Member && (next.Name == "commit" || next.Name == "apply") && next.Start < synced
+		})
+	})
 }
 
 // String lists the spans, one on each line.
