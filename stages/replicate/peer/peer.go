@@ -181,7 +181,7 @@ func (p *peer) detachAll() {
 	}
 }
 
-// link is the standing of the streams that this member has dialled.
+// link is the state of the connection to a peer: the streams that this member has dialled, and the peer's own dial.
 type link struct {
 	up       [kinds]bool
 	since    time.Time // when the connection began; zero while no stream is up
