@@ -114,12 +114,16 @@ func (t Trace) Check() error {
 // inLateSync reports whether s belongs to a sync that is marked as off the critical path, and whose times justify the
 // mark: it was still running when its member passed the entry on to apply.
 func (t Trace) inLateSync(s Span) bool {
-	marked := slices.ContainsFunc(t, func(p Span) bool { return p.Follows && (p.ID == s.ID || p.ID == s.Parent) })
-	return marked && slices.ContainsFunc(t, func(sync Span) bool {
-		synced := sync.End + int64(time.Microsecond) // every span is exported this much shorter
-		return sync.Follows && sync.Member == s.Member && slices.ContainsFunc(t, func(next Span) bool {
-			return next.Member == s.Member && (next.Name == "commit" || next.Name == "apply") && next.Start < synced
-		})
+	var belongs bool
+	var synced int64
+	for _, p := range t {
+		if p.Follows && p.Member == s.Member && (p.Name == "persist-wait" || p.Name == "persist") {
+			belongs = belongs || p.ID == s.ID || p.ID == s.Parent
+			synced = max(synced, p.End+int64(time.Microsecond)) // every span is exported this much shorter
+		}
+	}
+	return belongs && slices.ContainsFunc(t, func(next Span) bool {
+		return next.Member == s.Member && (next.Name == "commit" || next.Name == "apply") && next.Start < synced
 	})
 }
 
