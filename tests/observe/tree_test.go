@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -71,11 +72,13 @@ func TestOneTree(t *testing.T) {
 	})
 	checkTree(t, spans, "")
 
-	if _, err := client.Put(ctx, "without", "trace"); err != nil {
+	untraced, err := client.Put(ctx, "without", "trace")
+	if err != nil {
 		t.Fatal(err)
 	}
-	_, spans = r.await(t, "a trace of the server's own", func(id string, spans []span) bool {
-		return id != trace && id != read && whole(spans)
+	revision := fmt.Sprintf("(%d)", untraced.Header.Revision)
+	_, spans = r.await(t, "a trace of the server's own", func(_ string, spans []span) bool {
+		return whole(spans) && slices.ContainsFunc(spans, func(s span) bool { return s.attributes["mvcc.revision"] == revision })
 	})
 	checkTree(t, spans, "")
 }
