@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"encoding/hex"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -50,35 +51,45 @@ func TestTheCriticalPathOfAFollowerWithSeveralSlowStages(t *testing.T) {
 		trip.Taken = after(trip.Queued)
 		trip.Handed = after(trip.Taken)
 		story := Story{Append: Stamp{In: after(trip.Handed), Peer: 2}}
-		story.Append.Out = after(story.Append.In)
-		story.Persist.In = after(story.Append.Out)
+		handed := after(story.Append.In)
+		story.Append.Out = after(handed) // replicate stamps its turn afterwards
+		story.Persist.In = after(handed)
 		written := after(story.Persist.In)
 		story.Persist.Out = after(written)
 		story.Persist.Write = time.Duration(written - story.Persist.In)
 		story.Persist.Sync = time.Duration(story.Persist.Out - written)
 		story.Commit.Out = after(story.Append.Out)
-		if story.Commit.Out < story.Persist.Out {
-			story.Commit.Bytes = 1 // applied before the sync
+		if rng.IntN(3) == 0 { // the entry and its commit arrive in one turn
+			story.Commit.Out = story.Append.In
 		}
-		story.Apply.In = after(story.Commit.Out)
+		story.Apply.In = after(max(handed, story.Commit.Out))
+		if story.Commit.Out < story.Persist.Out {
+			story.Commit.Bytes = 1 // it does not wait for the sync
+		}
 		story.Apply.Out = after(story.Apply.In)
 		trip.Done = after(story.Apply.Out)
 		trip.Ended = after(trip.Done)
-		checkCriticalPath(t, b, trip, story)
+		trace := checkCriticalPath(t, b, trip, story)
+		for _, name := range []string{partForward, partReplicate, partFsync, partApply} {
+			if trace.Longest("", name).Name == "" {
+				t.Fatalf("no %s span:\n%v", name, trace)
+			}
+		}
 	}
 }
 
-func checkCriticalPath(t *testing.T, b *spanBuilder, trip Trip, story Story) {
+func checkCriticalPath(t *testing.T, b *spanBuilder, trip Trip, story Story) traces.Trace {
 	t.Helper()
 	b.request(&pendingPart{request: &request{trip: trip, op: Operation{Name: "put"}}}, &story)
 	var trace traces.Trace
 	for _, s := range b.spans {
 		trace = append(trace, traces.Span{
-			ID: string(s.ID[:]), Parent: string(s.Parent[:]), Name: s.Name, Start: s.Start, End: s.End,
-			Follows: s.Link != nil && s.Link.Span == s.Parent,
+			ID: hex.EncodeToString(s.ID[:]), Parent: hex.EncodeToString(s.Parent[:]), Name: s.Name,
+			Start: s.Start, End: s.End, Follows: s.Link != nil && s.Link.Span == s.Parent,
 		})
 	}
 	if err := trace.Check(); err != nil {
 		t.Fatalf("%v:\n%v", err, trace)
 	}
+	return trace
 }

@@ -16,3 +16,17 @@ func TestFsyncIsShownWhenReplicateIsPreemptedAfterTheHandOver(t *testing.T) {
 		t.Errorf("got %+v, want an fsync from 250 to 500", pieces)
 	}
 }
+
+// A follower that receives an entry together with its commit hands it to apply in the same turn.
+func TestApplyIsShownWhenReplicateIsPreemptedAfterTheHandOver(t *testing.T) {
+	trails := NewTrails(0)
+	trails.Append.Record(Stamp{Term: 2, First: 7, Last: 7, In: 100, Out: 900, Peer: 3})
+	trails.Commit.Record(Stamp{Term: 2, First: 7, Last: 7, Out: 100, Bytes: 1})
+	trails.Apply.Record(Stamp{Term: 2, First: 7, Last: 7, In: 200, Out: 500})
+	trails.Persist.Record(Stamp{Term: 2, First: 7, Last: 7, In: 600, Out: 800, Sync: 150})
+	story := trails.Proposal(2, 7)
+	pieces := way(&Trip{Arrived: 10, Queued: 20, Taken: 30, Handed: 40, Done: 550, Ended: 580, Term: 2, Index: 7}, &story)
+	if !slices.ContainsFunc(pieces, func(p piece) bool { return p.name == partApply && p.from == 200 && p.to == 500 }) {
+		t.Errorf("got %+v, want apply from 200 to 500", pieces)
+	}
+}

@@ -62,13 +62,16 @@ func (s *Story) Told() bool {
 // Leads says whether the entry entered the log of its term on this member.
 func (s *Story) Leads() bool { return s.Append.Out != 0 && s.Append.Peer == 0 }
 
-// handedOver returns when replicate passed the entry to persist. replicate stamps its turn only after that, so if it is
-// preempted, the fsync can end before Append.Out.
+// handedOver returns when replicate passed the entry on. replicate stamps its turn only after that, so if it is
+// preempted, the fsync can end before Append.Out. So can apply, if the commit came in the same turn.
 func (s *Story) handedOver() int64 {
-	if s.Persist.In != 0 && s.Append.In < s.Persist.In {
-		return min(s.Append.Out, s.Persist.In)
+	at := s.Append.Out
+	for _, taken := range [...]int64{s.Persist.In, s.Apply.In} {
+		if s.Append.In < taken {
+			at = min(at, taken)
+		}
 	}
-	return s.Append.Out
+	return at
 }
 
 // syncedLate reports whether the entry went to apply without waiting for the end of this member's sync.
