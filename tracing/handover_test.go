@@ -30,3 +30,25 @@ func TestApplyIsShownWhenReplicateIsPreemptedAfterTheHandOver(t *testing.T) {
 		t.Errorf("got %+v, want apply from 200 to 500", pieces)
 	}
 }
+
+func TestReadIsBlamedOnApplyWhenReplicateIsPreemptedAfterTheHandOver(t *testing.T) {
+	e := evidence{trip: &Trip{}, catch: Story{
+		Append: Stamp{In: 100, Out: 900, Peer: 3}, Commit: Stamp{Out: 100, Bytes: 1}, Apply: Stamp{In: 200, Out: 800},
+	}}
+	if got := e.catchup(piece{from: 100, to: 820}); got.word != partApply {
+		t.Errorf("blamed %s, want apply", got.word)
+	}
+}
+
+// The start of an unfinished apply is an estimate, which does not show that replicate had handed the entry over.
+func TestSlowTurnIsChargedToReplicateWhileTheEntryIsNotApplied(t *testing.T) {
+	trails := NewTrails(0)
+	trails.Append.Record(Stamp{Term: 2, First: 7, Last: 7, In: 100, Out: 900, Peer: 3})
+	trails.Commit.Record(Stamp{Term: 2, First: 7, Last: 7, Out: 100, Bytes: 1})
+	trails.Apply.Record(Stamp{Term: 2, First: 6, Last: 6, In: 50, Out: 110})
+	story := trails.Proposal(2, 7)
+	trails.extend(&story, 7, 920)
+	if got := story.handedOver(); got != 900 {
+		t.Errorf("handed over at %d, want 900", got)
+	}
+}

@@ -62,14 +62,15 @@ func (s *Story) Told() bool {
 // Leads says whether the entry entered the log of its term on this member.
 func (s *Story) Leads() bool { return s.Append.Out != 0 && s.Append.Peer == 0 }
 
-// handedOver returns when replicate passed the entry on. replicate stamps its turn only after that, so if it is
-// preempted, the fsync can end before Append.Out. So can apply, if the commit came in the same turn.
+// handedOver returns the time by which replicate had passed the entry on. replicate stamps its turn only after that, so
+// if it is preempted, the fsync can end before Append.Out. So can apply, if the commit came in the same turn.
 func (s *Story) handedOver() int64 {
 	at := s.Append.Out
-	for _, taken := range [...]int64{s.Persist.In, s.Apply.In} {
-		if s.Append.In < taken {
-			at = min(at, taken)
-		}
+	if s.Append.In < s.Persist.In {
+		at = min(at, s.Persist.In)
+	}
+	if s.Append.In < s.Apply.In && !s.unfinished { // otherwise Apply.In is an estimate
+		at = min(at, s.Apply.In)
 	}
 	return at
 }
