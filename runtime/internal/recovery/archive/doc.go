@@ -35,7 +35,8 @@
 // also records its own stop. A member that restarts with a backlog dates it with the record and its peers' help.
 //
 // A new history starts when every member's directory is a copy, by the inode and creation time of member/snap, and when
-// the archive ends with an entry that the cluster never committed.
+// the archive ends with an entry that the cluster never committed. A member names a history, or starts to upload to an
+// empty one, only after a majority of the voters has responded and none has a later one.
 //
 // # Simulation
 //

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"sluice/internal/datadir"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer"
 )
 
 // historyFile holds the history's name. A cluster ID would not do: unrelated clusters can have the same one, and so can
@@ -29,13 +31,8 @@ func (s *Stage) nextHistory(ctx context.Context, old string) (string, error) {
 	if err := s.barrier(ctx); err != nil {
 		return "", err
 	}
-	next := old
-	others := remote.Others(s.cfg.Members(), s.env.ID)
-	for _, name := range remote.FanOut(ctx, others, s.env.Election, s.historyOf) {
-		next = max(next, name)
-	}
-	if next != old {
-		return next, nil
+	if next, err := s.newestHistory(ctx, old); err != nil || next != old {
+		return next, err
 	}
 	began := s.cfg.Wall(time.Now())
 	if h, _ := format.ParseHistory(old); began.Sub(h.Began) < time.Second { // peers adopt only a later name
@@ -44,10 +41,43 @@ func (s *Stage) nextHistory(ctx context.Context, old string) (string, error) {
 	return format.HistoryName(s.cfg.ClusterID, began, rand.Uint32()), nil
 }
 
-func (s *Stage) historyOf(ctx context.Context, peer members.Member) string {
-	if status, err := s.cfg.Board.Fetch(ctx, peer.ID); err == nil && status.Archive != nil &&
-		s.owns(status.Archive.History) {
-		return status.Archive.History
+var errHistoryUnknown = errors.New("cannot connect to a majority of the voters to learn the cluster's timeline")
+
+// newestHistory returns a peer's history that is later than own, or else own if a majority of the voters has responded.
+// A barrier is no substitute, because consensus also works for a member that cannot dial its peers.
+func (s *Stage) newestHistory(ctx context.Context, own string) (string, error) {
+	newest, voters, responses := own, 0, 0
+	list := s.cfg.Members()
+	for i, response := range remote.FanOut(ctx, list, s.env.Election, s.historyOf) {
+		newest = max(newest, response.history)
+		if list[i].IsLearner {
+			continue
+		}
+		voters++
+		if response.received {
+			responses++
+		}
 	}
-	return ""
+	if newest == own && responses <= voters/2 {
+		return "", errHistoryUnknown
+	}
+	return newest, nil
+}
+
+// historyResponse is what a member says about its history.
+type historyResponse struct {
+	received bool
+	history  string // empty if it has none that this member can use
+}
+
+func (s *Stage) historyOf(ctx context.Context, m members.Member) historyResponse {
+	status, err := s.cfg.Board.Fetch(ctx, m.ID)
+	if err != nil { // etcd and the first release have neither a status nor an archive
+		unsupported := errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrCall)
+		return historyResponse{received: unsupported && s.cfg.Connected(m.ID)}
+	}
+	if status.Archive == nil || !s.owns(status.Archive.History) {
+		return historyResponse{received: true}
+	}
+	return historyResponse{received: true, history: status.Archive.History}
 }

@@ -38,7 +38,7 @@ func (s *Stage) startSurvey() {
 	ctx, c := s.work, &s.core
 	known := knowledge{
 		history: c.history, terms: c.newest().terms, cursor: c.cursor, base: c.base.Upload, keys: c.baseKeys, used: c.used,
-		first: !c.oriented(),
+		first: !c.oriented(), empty: c.baseIndex == 0,
 	}
 	s.running.Go(func() {
 		found, err := s.survey(ctx, known)

@@ -28,6 +28,7 @@ import (
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -217,10 +218,12 @@ type simMember struct {
 	dir        string
 	recipients string
 	keep       time.Duration // 0 is the world's, which is the longest
+	etcd       bool          // it is never started, but its peers are connected to it
 	learner    bool          // it does not campaign, so it keeps its leader while it is isolated
 
 	clockError atomic.Int64
 	isolated   atomic.Bool
+	cannotDial atomic.Bool // consensus still works, over the connections that its peers dial
 	applied    atomic.Uint64
 	board      atomic.Pointer[announce.Board] // nil while it is down
 
@@ -231,6 +234,7 @@ type simMember struct {
 }
 
 func (m *simMember) reachable() bool          { return m.board.Load() != nil && !m.isolated.Load() }
+func (m *simMember) linked() bool             { return m.reachable() && !m.cannotDial.Load() }
 func (m *simMember) status() announce.Archive { return *m.board.Load().Local().Archive }
 
 func (m *simMember) catchUp() {
@@ -262,7 +266,7 @@ func (m *simMember) start() {
 		}
 		return list
 	}
-	cfg.Connected = func(id uint64) bool { return m.reachable() && c.members[id-1].reachable() }
+	cfg.Connected = func(id uint64) bool { return m.linked() && (c.members[id-1].linked() || c.members[id-1].etcd) }
 	cfg.CheckRoom, cfg.Metrics = func(int64) error { return nil }, NewMetrics(prometheus.NewRegistry())
 	cfg.Wall = func(now time.Time) time.Time { return now.Add(time.Duration(m.clockError.Load())) }
 	log := Log{Applied: m.applied.Load(), Revision: 1}
@@ -327,8 +331,14 @@ func (m *simMember) Members() *members.Table      { return nil }
 func (m *simMember) ActiveSince(uint64) time.Time { return time.Time{} }
 
 func (m *simMember) Call(_ context.Context, to uint64, _ string, request []byte) ([]byte, error) {
-	peer := m.cluster.members[to-1]
-	if board := peer.board.Load(); board != nil && m.reachable() && !peer.isolated.Load() {
+	other := m.cluster.members[to-1]
+	if other.etcd {
+		return nil, peer.ErrNotSluice
+	}
+	if m.cannotDial.Load() { // a proxy refuses the request
+		return nil, peer.ErrCall
+	}
+	if board := other.board.Load(); board != nil && m.reachable() && !other.isolated.Load() {
 		return board.Serve(request)
 	}
 	return nil, errors.New("unreachable")

@@ -32,6 +32,7 @@ type knowledge struct {
 	keys    string // its label
 	used    bool
 	first   bool // of the epoch
+	empty   bool // this member has not heard of a base in the history
 }
 
 // survey finds the end of the history's newest chain. It moves to another history if there is none, or if the log has
@@ -39,7 +40,12 @@ type knowledge struct {
 // A new history is not listed yet, so that its name is announced even if the store is down.
 func (s *Stage) survey(ctx context.Context, known knowledge) (found survey, err error) {
 	if known.history != "" {
-		if found, err = s.surveyHistory(ctx, known); !errors.Is(err, errDiverged) {
+		found, err = s.surveyHistory(ctx, known)
+		if err == nil && known.first && known.empty && found.base.Index == 0 {
+			// The peers may never have learned this name, and have chosen another.
+			found.history, err = s.newestHistory(ctx, known.history)
+		}
+		if !errors.Is(err, errDiverged) {
 			return found, err
 		}
 		s.env.Log.Warn("leaving the archive's history", zap.String("history", known.history), zap.Error(err))
