@@ -48,11 +48,13 @@ func TestMemberThatCannotDialItsPeersWritesToNoHistoryThatOnlyItKnows(t *testing
 			inWorld(t, seed, func(w *world) {
 				w.keep, w.pause, w.valueBytes = time.Hour, 8, 20
 				w.main = w.newCluster(pick(w.random, 3, 5), nil)
+				for _, m := range w.main.members {
+					m.learner = false
+				}
 				first := w.main.members[0]
 				w.main.term.Store(1)
 				w.main.leader.Store(first.id)
 				for _, m := range slices.Backward(w.main.members) {
-					m.learner = false
 					m.start()
 				}
 				synctest.Wait() // the leader names a history, and its peers have not polled it yet
@@ -68,12 +70,14 @@ func TestMemberThatCannotDialItsPeersWritesToNoHistoryThatOnlyItKnows(t *testing
 				w.advance(time.Minute)
 				first.cannotDial.Store(false)
 				w.advance(time.Minute)
+				w.checkNewest(0)
+				w.bucket.mu.Lock()
+				defer w.bucket.mu.Unlock()
 				for name := range w.bucket.objects {
 					if strings.HasPrefix(name, abandoned) {
 						w.t.Fatalf("the abandoned history has the object %s", name)
 					}
 				}
-				w.checkNewest(0)
 			})
 		})
 	}
