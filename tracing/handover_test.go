@@ -40,6 +40,21 @@ func TestReadIsBlamedOnApplyWhenReplicateIsPreemptedAfterTheHandOver(t *testing.
 	}
 }
 
+func TestReadIsBlamedOnReplicateWhenItIsPreemptedBetweenPersistAndApply(t *testing.T) {
+	for _, apply := range []struct {
+		in         int64
+		unfinished bool
+	}{{910, false}, {110, true}} {
+		e := evidence{trip: &Trip{}, catch: Story{
+			Append: Stamp{In: 100, Out: 900, Peer: 3}, Commit: Stamp{Out: 100, Bytes: 1}, Persist: Stamp{In: 150, Out: 400},
+			Apply: Stamp{In: apply.in, Out: 920}, unfinished: apply.unfinished,
+		}}
+		if got := e.catchup(piece{from: 100, to: 930}); got.word != partReplicate {
+			t.Errorf("%+v: blamed %s, want replicate", apply, got.word)
+		}
+	}
+}
+
 // The start of an unfinished apply is an estimate, which does not show that replicate had handed the entry over.
 func TestSlowTurnIsChargedToReplicateWhileTheEntryIsNotApplied(t *testing.T) {
 	trails := NewTrails(0)

@@ -65,14 +65,18 @@ func (s *Story) Leads() bool { return s.Append.Out != 0 && s.Append.Peer == 0 }
 // handedOver returns the time by which replicate had passed the entry on. replicate stamps its turn only after that, so
 // if it is preempted, the fsync can end before Append.Out. So can apply, if the commit came in the same turn.
 func (s *Story) handedOver() int64 {
-	at := s.Append.Out
 	if s.Append.In < s.Persist.In {
-		at = min(at, s.Persist.In)
+		return min(s.heldUntil(), s.Persist.In)
 	}
+	return s.heldUntil()
+}
+
+// heldUntil returns the time until which the turn of replicate could keep the entry from apply.
+func (s *Story) heldUntil() int64 {
 	if s.Append.In < s.Apply.In && !s.unfinished { // otherwise Apply.In is an estimate
-		at = min(at, s.Apply.In)
+		return min(s.Append.Out, s.Apply.In)
 	}
-	return at
+	return s.Append.Out
 }
 
 // syncedLate reports whether the entry went to apply without waiting for the end of this member's sync.

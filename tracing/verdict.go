@@ -314,7 +314,7 @@ func (e *evidence) catchup(p piece) culprit {
 		return culprit{partCatchup, e.self}
 	}
 	c := course{at: p.from, end: p.to}
-	c.to(s.handedOver(), partReplicate, s.Append)
+	c.to(s.heldUntil(), partReplicate, s.Append)
 	c.replicated(s)
 	return culprit{longest(c.pieces, partCatchup), e.self}
 }
