@@ -80,7 +80,7 @@ func runPowerLosses(t *testing.T, members []string, rounds []powerLoss) {
 		Cluster: testkit.Describe(t, testkit.Spec{Programs: programs(t, members...), Flags: flags}),
 		t:       t, disks: map[*process.Daemon]*disk{}, acked: map[string]int64{},
 	}
-	c.SetEnv([]string{"ETCD_DISK_STALL_MAX=1h", "ETCD_VERIFY=all"}) // each program ignores the other's variable
+	c.verify("all")
 	for _, m := range c.Members {
 		c.disks[m] = newDisk(t, m)
 	}
@@ -93,6 +93,11 @@ func runPowerLosses(t *testing.T, members []string, rounds []powerLoss) {
 		replaced = c.run(round)
 	}
 	judge(t, c.Cluster, c.traffic)
+}
+
+// verify selects etcd's self-checks for the next start of each member. Each program ignores the other's variable.
+func (c *stallingCluster) verify(checks string) {
+	c.SetEnv([]string{"ETCD_DISK_STALL_MAX=1h", "ETCD_VERIFY=" + checks})
 }
 
 // run returns the members that now run etcd in place of Sluice.
@@ -113,6 +118,12 @@ func (c *stallingCluster) run(round powerLoss) []*process.Daemon {
 	c.cutPower(crashed)
 	if last := checkDirectory(t, stalled); last >= applied {
 		t.Fatalf("%s has applied entry %d and its WAL ends at %d: it has lost nothing", stalled.Name, applied, last)
+	}
+	// etcd asserts that a snapshot has the index of its database. That fails, also on a directory of its own, if it is
+	// elected with a database that is ahead of its commit index.
+	if round.victims == everyone && slices.ContainsFunc(crashed, func(m *process.Daemon) bool { return aheadOfCommit(t, m) }) {
+		c.verify("storage_wal")
+		defer c.verify("all")
 	}
 	replaced := c.restart(crashed, program(t, round.successor))
 	awaitOperations(t, c.traffic.Done, 50)
@@ -199,12 +210,11 @@ func (c *stallingCluster) restart(crashed []*process.Daemon, successor string) (
 			replaced = append(replaced, m)
 		}
 		if i == 2 {
-			quorum := process.Cluster{Members: crashed[:2]}
-			testkit.Check(c.t, quorum.Await(c.t.Context()))
+			awaitAll(c.t, &process.Cluster{Members: crashed[:2]})
 		}
 		testkit.Check(c.t, m.Spawn())
 	}
-	testkit.Check(c.t, c.Await(c.t.Context()))
+	awaitAll(c.t, c.Cluster)
 	return replaced
 }
 

@@ -43,7 +43,7 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 	s.Snap = snap.Open(snap.Config{
 		Disk: c.WAL.Disk, Path: c.SnapDir, Log: c.Logger.Named("snap"),
 		UnsafeNoFsync: c.WAL.UnsafeNoFsync, Clock: c.WAL.Clock,
-		Check: c.checkDatabase, CheckRoom: checkRoom,
+		Check: c.checkDatabase, Identify: c.identifyDatabase, CheckRoom: checkRoom,
 	})
 	if _, err := s.Snap.RemoveTemporary(); err != nil {
 		return nil, err
@@ -60,15 +60,6 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 		return nil, withNextStep(err)
 	}
 	return s, nil
-}
-
-// checkDatabase verifies that a received database has the index of its snapshot.
-func (c *Config) checkDatabase(path string, index uint64) error {
-	at, err := c.Backend.IndexOf(path)
-	if err == nil && at != index {
-		err = fmt.Errorf("the database ends at entry %d", at)
-	}
-	return err
 }
 
 func (c *Config) disk() wal.FS { return cmp.Or[wal.FS](c.WAL.Disk, wal.Disk{}) }

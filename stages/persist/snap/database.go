@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 const (
@@ -25,8 +27,30 @@ const (
 //
 // Rule: contract/disk-and-peer.md section 11.7.
 func (d *Dir) SaveDB(index uint64, r io.Reader) (bytes int64, err error) {
-	path := d.DBPath(index)
-	if there, err := d.exists(path); err != nil {
+	return d.saveDB(index, r, func(temp string) (uint64, error) { return index, d.check(temp, index) })
+}
+
+// Receive is SaveDB for the database that follows the MsgSnap m. It returns the snapshot that Config.Identify has found
+// the database to be, and saves it under that index.
+func (d *Dir) Receive(m *raftpb.Message, r io.Reader) (*raftpb.Snapshot, error) {
+	snapshot := m.GetSnapshot()
+	index := snapshot.GetMetadata().GetIndex()
+	_, err := d.saveDB(index, r, func(temp string) (_ uint64, err error) {
+		if d.identify == nil {
+			return index, d.check(temp, index)
+		}
+		snapshot, err = d.identify(temp, m)
+		return snapshot.GetMetadata().GetIndex(), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return snapshot, nil
+}
+
+// saveDB saves a copy that was announced with index, under the index that check returns for its temporary file.
+func (d *Dir) saveDB(index uint64, r io.Reader, check func(temp string) (uint64, error)) (bytes int64, err error) {
+	if there, err := d.exists(d.DBPath(index)); err != nil {
 		return 0, err
 	} else if there {
 		n, err := io.Copy(io.Discard, r)
@@ -46,17 +70,30 @@ func (d *Dir) SaveDB(index uint64, r io.Reader) (bytes int64, err error) {
 		}
 	}(time.Now())
 	temp := filepath.Join(d.path, fmt.Sprintf("%s%016x-%d", prefixTemp, index, d.saves.Add(1)))
+	var found uint64
 	if bytes, err = d.saveTemp(temp, r); err == nil {
-		err = d.check(temp, index)
+		found, err = check(temp)
 	}
 	if err == nil {
-		err = d.disk.Rename(temp, path)
+		err = d.publish(temp, d.DBPath(found))
 	}
 	if err != nil {
 		d.disk.Remove(temp)
 		return bytes, fmt.Errorf("save database of snapshot %d: %w", index, err)
 	}
-	return bytes, d.syncDBName(index)
+	return bytes, d.syncDBName(found)
+}
+
+// publish renames temp to path. A copy that is already there stays, because apply may have opened it.
+func (d *Dir) publish(temp, path string) error {
+	there, err := d.exists(path)
+	if err != nil {
+		return err
+	}
+	if there {
+		return d.disk.Remove(temp)
+	}
+	return d.disk.Rename(temp, path)
 }
 
 // syncDBName makes the directory entry of a received database durable.

@@ -44,15 +44,16 @@ var (
 
 // Dir is the snapshot directory.
 type Dir struct {
-	disk    wal.FS
-	path    string
-	log     *zap.Logger
-	noFsync bool
-	clock   func() int64
-	check   func(path string, index uint64) error
-	room    func(bytes int64) error
-	metrics Metrics
-	saves   atomic.Uint64 // counts SaveDB, for the names of its temporary files
+	disk     wal.FS
+	path     string
+	log      *zap.Logger
+	noFsync  bool
+	clock    func() int64
+	check    func(path string, index uint64) error
+	identify func(path string, m *raftpb.Message) (*raftpb.Snapshot, error)
+	room     func(bytes int64) error
+	metrics  Metrics
+	saves    atomic.Uint64 // counts SaveDB, for the names of its temporary files
 }
 
 // Config is how a directory is opened.
@@ -67,6 +68,8 @@ type Config struct {
 	Check func(path string, index uint64) error
 	// CheckRoom returns an error if the volume cannot take that many more bytes of a received copy. nil means no limit.
 	CheckRoom func(bytes int64) error
+	// Identify, if set, replaces Check in Receive. It returns the snapshot of the copy at path, which came with m.
+	Identify func(path string, m *raftpb.Message) (*raftpb.Snapshot, error)
 }
 
 // Open returns the snapshot directory.
@@ -88,7 +91,7 @@ func Open(c Config) *Dir {
 	}
 	return &Dir{
 		disk: c.Disk, path: filepath.Clean(c.Path), log: c.Log, noFsync: c.UnsafeNoFsync, clock: c.Clock, check: c.Check,
-		room: c.CheckRoom,
+		identify: c.Identify, room: c.CheckRoom,
 	}
 }
 

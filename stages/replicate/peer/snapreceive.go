@@ -183,10 +183,25 @@ func (t *Transport) newTransfer(r *http.Request, from uint64, p *peer, size int6
 		defer close(tr.saved)
 		step := progress.Begin(p.log, "receiving a snapshot of the database", size, progress.Bytes)
 		defer step.End()
-		_, tr.err = t.cfg.Databases.SaveDB(index, announced{step.Reader(reader), size})
+		tr.err = saveDatabase(t.cfg.Databases, m, announced{step.Reader(reader), size})
 		reader.CloseWithError(tr.err) // whoever feeds it must not wait for a reader that has given up
 	}()
 	return tr, 0, nil
+}
+
+// snapshotReceiver is a Databases that also accepts a database that is ahead of its MsgSnap, as snap.Dir does.
+type snapshotReceiver interface {
+	Receive(m *raftpb.Message, r io.Reader) (*raftpb.Snapshot, error)
+}
+
+// saveDatabase saves the database that follows m, and makes m describe it.
+func saveDatabase(databases Databases, m *raftpb.Message, r io.Reader) (err error) {
+	if receiver, ok := databases.(snapshotReceiver); ok {
+		m.Snapshot, err = receiver.Receive(m, r)
+		return err
+	}
+	_, err = databases.SaveDB(m.GetSnapshot().GetMetadata().GetIndex(), r)
+	return err
 }
 
 // announced is a database with the size that its sender announced, -1 for none.
