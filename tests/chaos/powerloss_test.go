@@ -121,7 +121,7 @@ func (c *stallingCluster) run(round powerLoss) []*process.Daemon {
 	}
 	// etcd asserts that a snapshot has the index of its database. That fails, also on a directory of its own, if it is
 	// elected with a database that is ahead of its commit index.
-	if round.victims == everyone && slices.ContainsFunc(crashed, func(m *process.Daemon) bool { return aheadOfCommit(t, m) }) {
+	if round.victims == everyone && (aheadOfCommit(t, crashed[0]) || aheadOfCommit(t, crashed[1])) {
 		c.verify("storage_wal")
 		defer c.verify("all")
 	}
