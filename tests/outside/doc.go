@@ -34,7 +34,11 @@
 // failed robustness scenario also leaves its history and data directories there.
 //
 // etcd's linearizability check can time out if many concurrent writes have an unknown outcome. The scenario then fails
-// without a verdict. Before you run it again, check the saved history against the order of the writes in the saved log.
+// without a verdict. A disk stall of 0.7 s is enough, and more often with Sluice than with etcd: after a timeout, the
+// test's clients write again once a read succeeds, and Sluice serves reads during the stall. Before you run the
+// scenario again, check its saved history against the order of the writes in the WAL:
+//
+//	go run -C tests/outside/etcd ./history /ABSOLUTE/DIRECTORY/OF/THE/LOGS
 //
 // # Isolation
 //

@@ -89,6 +89,7 @@ func (s suite) build(t *testing.T) *builtSuite {
 	}
 	if s.name == "robust" {
 		args = append(args, "-overlay="+robustnessOverlay(t))
+		goCommand(t, s.module, "test", "./history") // go test ./... does not reach this module
 	}
 	goCommand(t, s.module, append(args, s.pkg)...)
 	return b

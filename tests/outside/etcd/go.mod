@@ -3,8 +3,9 @@ module sluice/tests/outside/etcd
 
 go 1.26.0
 
+require github.com/anishathalye/porcupine v1.1.0
+
 require (
-	github.com/anishathalye/porcupine v1.1.0 // indirect
 	github.com/creack/pty v1.1.18 // indirect
 	github.com/davecgh/go-spew v1.1.2-0.20180830191138-d8f796af33cc // indirect
 	github.com/pmezard/go-difflib v1.0.1-0.20181226105442-5d4384ee4fb2 // indirect
