@@ -6,14 +6,19 @@
 // with an unknown outcome. This program takes the order from the members' WAL instead. It then runs all of etcd's
 // validators on the ordered calls and the watches.
 //
-// Exit status 0 means that the history is linearizable, and that its watches and stale reads are correct.
+// Exit status 0 means that the saved calls are linearizable, and that the saved watches and stale reads are correct.
+// The members' hashes are not compared again. A failure means that the history does not fit the WAL, or cannot be read;
+// it may still be linearizable in another order. etcd's reader repairs a torn WAL in place.
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -24,7 +29,7 @@ import (
 )
 
 func main() {
-	if len(os.Args) != 2 {
+	if len(os.Args) != 2 || !filepath.IsAbs(os.Args[1]) {
 		fmt.Fprintln(os.Stderr, "usage: go run -C tests/outside/etcd ./history /ABSOLUTE/DIRECTORY")
 		os.Exit(2)
 	}
@@ -36,23 +41,25 @@ func main() {
 
 // checkAll checks the histories below root, and stops at the first that fails.
 func checkAll(root string) error {
-	found := false
-	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.Name() != "traffic.json" {
-			return err
+	var dirs []string
+	err := fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && strings.HasPrefix(entry.Name(), "server-") {
+			dirs = append(dirs, filepath.Join(root, filepath.Dir(path)))
 		}
-		found = true
-		dir := filepath.Dir(path)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("search %s: %w", root, err)
+	}
+	if len(dirs) == 0 {
+		return fmt.Errorf("%s has no saved history: found no directory server-*", root)
+	}
+	for _, dir := range slices.Compact(dirs) {
 		if err := checkSaved(dir); err != nil {
 			return fmt.Errorf("%s: %w", dir, err)
 		}
-		fmt.Println("correct in the order of its WAL:", dir)
-		return nil
-	})
-	if err == nil && !found {
-		return fmt.Errorf("%s has no saved history: found no traffic.json", root)
 	}
-	return err
+	return nil
 }
 
 func checkSaved(dir string) error {
@@ -65,15 +72,31 @@ func checkSaved(dir string) error {
 	if err != nil {
 		return fmt.Errorf("read the calls: %w", err)
 	}
+	var calls, events int
+	for _, client := range clients {
+		calls += len(client.KeyValue)
+		events += client.WatchEventCount()
+	}
+	if events == 0 {
+		return errors.New("the history has no watch events, although every scenario watches")
+	}
 	entries, err := report.LoadClusterPersistedRequests(logger, dir)
 	if err != nil {
 		return fmt.Errorf("read the WAL: %w", err)
 	}
-	return check(logger, validate.Config{ExpectRevisionUnique: traffic.ExpectUniqueRevision}, clients, entries)
+	config := validate.Config{ExpectRevisionUnique: traffic.ExpectUniqueRevision}
+	if err := check(logger, config, clients, entries); err != nil {
+		return err
+	}
+	fmt.Printf("%s: %d calls and %d watch events fit the %d writes of the WAL\n", dir, calls, events, len(entries))
+	return nil
 }
 
 // check validates the clients' watches, and their calls as those of one client in the order of entries.
 func check(logger *zap.Logger, c validate.Config, clients []report.ClientReport, entries []model.EtcdRequest) error {
+	if len(entries) == 0 {
+		return errors.New("the WAL has no writes, so watches and stale reads cannot be checked")
+	}
 	var calls []porcupine.Operation
 	var reports []report.ClientReport
 	for _, client := range clients {

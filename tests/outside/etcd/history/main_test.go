@@ -2,9 +2,11 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/anishathalye/porcupine"
 	"go.etcd.io/etcd/tests/v3/robustness/model"
@@ -114,8 +116,43 @@ func TestWatchThatMissesAnEventIsRejected(t *testing.T) {
 	}
 }
 
-func TestDirectoryWithoutAHistoryFails(t *testing.T) {
-	if err := checkAll(t.TempDir()); err == nil || !strings.Contains(err.Error(), "no saved history") {
+func TestRepeatedCompactionsAtTheEndAreAccepted(t *testing.T) {
+	compact := func(revision int64) model.EtcdRequest {
+		return model.EtcdRequest{Type: model.Compact, Compact: &model.CompactRequest{Revision: revision}}
+	}
+	wal := entries{put("a"), compact(2), compact(1), compact(1), compact(1)}
+	var history calls
+	for i, write := range wal {
+		history = append(history, answered(write, int64(10+2*i), int64(11+2*i), wal[:i]...))
+	}
+	if err := checkCalls(history, wal); err != nil {
+		t.Error(err)
+	}
+}
+
+// etcd's validator skips the watches and stale reads of such a history.
+func TestWALWithoutWritesIsRejected(t *testing.T) {
+	if err := checkCalls(nil, nil); err == nil || !strings.Contains(err.Error(), "no writes") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestIncompleteInputIsRejected(t *testing.T) {
+	for want, files := range map[string][]string{
+		"no saved history": nil,
+		"traffic.json":     {"saved/server-0/db"},
+		"no watch events":  {"saved/server-0/db", "saved/traffic.json"},
+	} {
+		saved := fstest.MapFS{}
+		for _, name := range files {
+			saved[name] = &fstest.MapFile{Data: []byte("{}")}
+		}
+		root := t.TempDir()
+		if err := os.CopyFS(root, saved); err != nil {
+			t.Fatal(err)
+		}
+		if err := checkAll(root); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want an error with %q", files, err, want)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 	"go.etcd.io/etcd/tests/v3/robustness/model"
@@ -96,8 +97,10 @@ func (s *sequence) place(i int, r model.EtcdRequest) {
 	if s.pending[i].Return != never {
 		output = response(s.pending[i])
 	}
-	at := 2 * int64(len(s.placed))
-	s.placed = append(s.placed, porcupine.Operation{Input: r, Output: output, Call: at + 1, Return: at + 2})
+	// A call lasts a second, because etcd's validator can shorten it by a nanosecond for each later write.
+	const second = int64(time.Second)
+	at := int64(len(s.placed)) * second
+	s.placed = append(s.placed, porcupine.Operation{Input: r, Output: output, Call: at + 1, Return: at + second})
 	s.state, s.pending = next, slices.Delete(s.pending, i, i+1)
 }
 
