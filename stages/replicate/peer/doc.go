@@ -11,14 +11,15 @@
 //
 // Emits:      received messages and connection events, in one order per peer, to replicate.
 //
-// Invariants: messages of one lane to one peer keep their order. What Send did not refuse and did not report
+// Invariants: messages of one lane to one peer keep their order, unless a stream overtakes a request.
 //
-//	as unsent may have been sent. Only the log lane (MsgApp) drops; raft is told once that the peer is
-//	unreachable, and again only after something was sent. A peer that is slow, dead or lying costs the
-//	others nothing: each has goroutines, queues and limits of its own, and what a frame claims to hold is
-//	given room only as it arrives. Gone is reported behind the last message that the peer has sent, and
-//	only after both its streams ended and all its addresses refused a new connection; not more often than
-//	once per election timeout, and not behind a proxy, which answers for itself.
+//	What Send did not refuse and did not report as unsent may have been sent. Only the log lane (MsgApp)
+//	drops; raft is told once that the peer is unreachable, and again only after something was sent.
+//	A peer that is slow, dead or lying costs the others nothing: each has goroutines, queues and limits of
+//	its own, and what a frame claims to hold is given room only as it arrives.
+//	Gone is reported behind the last message that the peer has sent, and only after both its streams ended
+//	and all its addresses refused a new connection; not more often than once per election timeout, and not
+//	behind a proxy, which answers for itself.
 //
 // When full:  Send never waits: it hands back what found no room. A full control lane first lets a batch join
 //
@@ -37,7 +38,8 @@
 //
 // Without a stream, a lane sends requests. A Sluice member takes many messages in one. For any other member, appends
 // and proposals are joined, and heartbeats and responses are replaced by later ones that cover them (batch.go). A
-// backlog that is not cleared within WriteTimeout is given up like one whose request failed.
+// backlog that is not cleared within WriteTimeout is given up like one whose request failed. A new stream does not wait
+// for a slow request (overtake.go).
 //
 // Sluice members know each other by a header, which etcd ignores. Between them a snapshot whose connection broke
 // goes on where it stopped (snapsend.go), and /sluice/ holds calls that only they make (Handle, Call).

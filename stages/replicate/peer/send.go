@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -26,12 +27,16 @@ type outlet struct {
 	batches   []*batch          // buffer
 	downUntil time.Time         // a request found nobody: the next one is tried then
 	mode      postMode
+
+	requests        sync.WaitGroup
+	cancelOvertaken context.CancelFunc // of the last request that a stream has overtaken; nil if there was none
 }
 
 // serveLane sends what one lane holds until it is closed and empty, and the link heartbeats of its stream.
 func (p *peer) serveLane(ctx context.Context, k kind) {
-	defer close(p.drained[k])
 	o := &outlet{p: p, kind: k}
+	defer o.requests.Wait()
+	defer close(p.drained[k])
 	beat := tracing.NewTicker(linkBeat)
 	defer beat.Stop()
 	l := p.lanes[k]
@@ -133,22 +138,30 @@ func (o *outlet) post(ctx context.Context, msgs []*raftpb.Message, b *posting) (
 	} else if o.mode == postSingly && !b.condensed {
 		msgs, b.condensed = condense(msgs), true
 	}
-	var failed error
-	switch o.mode, failed = o.p.post(ctx, msgs[:n]); {
-	case failed == nil:
+	result, overtaken := o.request(ctx, msgs[:n])
+	if overtaken {
+		return msgs[n:], nil
+	}
+	if o.mode = result.mode; result.err == nil {
 		o.p.reached()
 		return msgs[n:], nil
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case errors.Is(failed, errBarred):
-		return nil, o.p.barred(ctx)
 	}
 	o.downUntil = time.Now().Add(dialEvery)
-	if !dial.Unsent(failed) {
+	return nil, o.requestFailed(ctx, msgs, n, result.err)
+}
+
+// requestFailed gives up on msgs, whose first n were in a request that has failed.
+func (o *outlet) requestFailed(ctx context.Context, msgs []*raftpb.Message, n int, why error) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(why, errBarred):
+		return o.p.barred(ctx)
+	case !dial.Unsent(why):
 		o.p.meter.sendFailed(n)
 		msgs = msgs[n:] // these may have arrived
 	}
-	return nil, o.giveUp(ctx, msgs, failed)
+	return o.giveUp(ctx, msgs, why)
 }
 
 // giveUp reports msgs, which were not sent.
