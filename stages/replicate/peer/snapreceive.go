@@ -29,9 +29,9 @@ var (
 	errResumed = errors.New("peer: the resumed snapshot does not match the sender's checksum and must be sent again")
 )
 
-// transfer is one snapshot that is being received. SaveDB reads it from a pipe, on a goroutine of its own, which
+// transfer is one snapshot that is being received. saveDatabase reads it from a pipe, on a goroutine of its own, which
 // the requests that bring its bytes fill, one after the other: when a request breaks, the next one goes on, and
-// SaveDB notices nothing.
+// saveDatabase notices nothing.
 type transfer struct {
 	// Fixed.
 	t     *Transport
@@ -40,7 +40,7 @@ type transfer struct {
 	size  int64 // -1: unknown, and not checked
 	m     *raftpb.Message
 	pipe  *io.PipeWriter
-	saved chan struct{} // closed when SaveDB has returned err
+	saved chan struct{} // closed when saveDatabase has returned err
 	err   error
 
 	mu       sync.Mutex // guards what follows, for the request that feeds it and the one that takes over
@@ -229,7 +229,7 @@ func (t *Transport) resume(r *http.Request, from uint64, offset int64) *transfer
 	return tr
 }
 
-// feed passes the body of r on to SaveDB and waits until the database is durable. When the body breaks, a
+// feed passes the body of r on to saveDatabase and waits until the database is durable. When the body breaks, a
 // transfer with an id waits for its rest.
 func (tr *transfer) feed(r *http.Request) error {
 	buf := make([]byte, snapshotBuffer)
@@ -323,7 +323,7 @@ func (tr *transfer) await() {
 	}
 }
 
-// abandon gives the transfer up: SaveDB fails with why, unless it is through.
+// abandon gives the transfer up: saveDatabase fails with why, unless it is through.
 func (tr *transfer) abandon(why error) {
 	tr.t.mu.Lock()
 	for from, other := range tr.t.transfers {
