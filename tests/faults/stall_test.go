@@ -13,9 +13,12 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/runtime/longtest"
 	"sluice/server/rpc"
@@ -329,13 +332,13 @@ func TestDefragmentationWhileClientsStall(t *testing.T) {
 	}
 }
 
-// A download of the database pins a state of the file. One that makes no progress is cut off after a while, so
-// that it cannot hold up a file that must grow; writes that came meanwhile are all there.
+// A download that makes no progress does not keep the database file from growing, and is cut off after a while.
 func TestGrowthWhileDownloadStalls(t *testing.T) {
 	const keys, more = 60, 200
+	core, logs := observer.New(zap.WarnLevel)
 	s := serve(t, runtime.Mailboxes{}, func(c *runtime.Config, r *rpc.Config) {
 		c.MappingBytes, c.ValueCacheBytes = 1<<20, 1<<10
-		r.ReadStall = 200 * time.Millisecond
+		r.ReadStall, r.Logger = 200*time.Millisecond, zap.New(core)
 	})
 	db := newStore(t, s, keys)
 	stream, err := etcdserverpb.NewMaintenanceClient(s.dial(t)).Snapshot(within(t), &etcdserverpb.SnapshotRequest{})
@@ -355,6 +358,8 @@ func TestGrowthWhileDownloadStalls(t *testing.T) {
 	if after := mapped(t, s.path()); after < 3*before {
 		t.Errorf("mapping of %d bytes before, %d after", before, after)
 	}
+	// The writes do not wait for the download, so they can finish before it has stalled for long enough.
+	wait.For(t, "the cut", func() bool { return logs.FilterMessageSnippet("does not read its answer").Len() > 0 })
 	for err == nil {
 		_, err = stream.Recv()
 	}
