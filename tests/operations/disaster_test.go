@@ -384,6 +384,7 @@ func TestLaterMembersGetTheStateOfAForcedCluster(t *testing.T) {
 	survivor := c.Members[0]
 	usual := survivor.Extra
 	addFlags("--backend-batch-interval=1h", survivor)
+	addFlags("--raft-unsynced-bytes=0", survivor) // otherwise it can respond before its own WAL has the write
 	check(t, c.Start(t.Context()))
 	client := connect(t, "", survivor)
 	revision := putRevision(t, client, "k")
