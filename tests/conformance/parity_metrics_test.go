@@ -145,6 +145,16 @@ func startMetered(t *testing.T, program string) *meteredCluster {
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	noError(t, err)
 	t.Cleanup(func() { _ = c.conn.Close() })
+	// A Sluice member that starts slowly requests /readyz from the others, which sets their gauges. So set them all.
+	for _, d := range c.Members {
+		awaitSuccess(t, func(ctx context.Context) error {
+			page, err := d.Page(ctx, "/readyz")
+			if err != nil {
+				return err
+			}
+			return page.Close()
+		})
+	}
 	awaitSuccess(t, func(ctx context.Context) error {
 		for _, d := range c.Members { // a linearizable read waits for the entries of the start
 			if _, err := connect(t, d).Get(ctx, "a"); err != nil {
