@@ -119,10 +119,11 @@ func (q *queue) enqueue(
 		p.revision, p.value = own.CreateRevision, own.Value
 	}
 	p.first = r.Responses[1].GetResponseRange().Kvs[0].CreateRevision == p.revision
-	if ctx.Err() != nil && (p.created || !p.first) {
+	err = ctx.Err() // only once, or a cancellation in between would fail the call and keep its key
+	if err != nil && (p.created || !p.first) {
 		q.dequeue(ctx, p)
 	}
-	return admitted, p, ctx.Err()
+	return admitted, p, err
 }
 
 // await blocks until no key is older than p. By then p itself may have been deleted; see lookup.
