@@ -37,7 +37,8 @@ type cancelledLater struct {
 }
 
 func (c *cancelledLater) Err() error {
-	if c.calls--; c.calls < 0 {
+	c.calls--
+	if c.calls < 0 {
 		return context.Canceled
 	}
 	return nil
