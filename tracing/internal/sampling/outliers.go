@@ -48,10 +48,16 @@ func (o *Outliers[T]) Offer(item *T, failed bool, took, now int64) (rejected *T)
 }
 
 // Select removes as many requests as the rate allows, up to room. It rejects those that have waited too long, or all
-// others if final is set.
+// others if final is set. A final selection represents those others, so it includes the newest request of each kind.
+// Otherwise, a lasting cause could seem to have ended.
 func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejected []*T) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if final {
+		for _, list := range o.kinds {
+			moveNewestFirst(list)
+		}
+	}
 	for len(selected) < room && len(o.kinds[0])+len(o.kinds[1]) > 0 && o.rate.Take(now, 1) {
 		if len(o.kinds[1-o.turn]) > 0 {
 			o.turn = 1 - o.turn
@@ -69,6 +75,18 @@ func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejecte
 		})
 	}
 	return selected, rejected
+}
+
+func moveNewestFirst[T any](list []candidate[T]) {
+	newest := 0
+	for i, c := range list {
+		if c.added > list[newest].added {
+			newest = i
+		}
+	}
+	for i := newest; i > 0; i-- {
+		list[i-1], list[i] = list[i], list[i-1]
+	}
 }
 
 // Empty reports whether no request waits.
