@@ -225,8 +225,7 @@ func TestCancelledWaits(t *testing.T) {
 	}
 }
 
-// Who leaves while the transaction that makes the key is on its way leaves none behind either. Who has had the
-// turn before keeps it.
+// A call that is cancelled while its key is being created leaves no key behind, unless that key is first in the queue.
 func TestCancelledEarly(t *testing.T) {
 	q := newQueueTest(t, 1, 2)
 	locks := concurrency.NewLockServer(localStore{q.Server}, q.logger)
@@ -252,7 +251,8 @@ func TestCancelledEarly(t *testing.T) {
 			}
 		}
 	}
-	early("", 2)
+	early("m/2", 2)
+	q.unlocked("m/2")
 	q.succeed("lock", q.acquire(q.ctx, "m", 1))
 	early("m/1", 2)
 	early("m/1", 1)

@@ -42,7 +42,9 @@ func (s *electionServer) Campaign(
 		return nil, s.status(ctx, err)
 	}
 	if err := s.lead(admitted, p, r.Value); err != nil {
-		s.dequeue(ctx, p)
+		if !p.first || ctx.Err() == nil { // a leader that cancels a further campaign still acts as the leader
+			s.dequeue(ctx, p)
+		}
 		return nil, s.status(ctx, err)
 	}
 	return &electionpb.CampaignResponse{

@@ -28,6 +28,7 @@ const releaseKeyBytesMax = 4 << 10
 // Enum values of etcdserverpb.Compare and RangeRequest.
 const (
 	compareEqual    = 0
+	compareGreater  = 1
 	compareNotEqual = 3
 	compareCreate   = 1
 	compareLease    = 4
@@ -120,8 +121,8 @@ func (q *queue) enqueue(
 	}
 	p.first = r.Responses[1].GetResponseRange().Kvs[0].CreateRevision == p.revision
 	err = ctx.Err() // only once, or a cancellation in between would fail the call and keep its key
-	if err != nil && (p.created || !p.first) {
-		q.dequeue(ctx, p)
+	if err != nil {
+		q.withdraw(ctx, p)
 	}
 	return admitted, p, err
 }
@@ -186,14 +187,37 @@ func (q *queue) held(ctx context.Context, key []byte, further []wire.Compare) re
 	}
 }
 
-// dequeue removes the entry of a cancelled or failed call, whose caller will not release it. It runs as root,
-// because the caller may have lost its permission during the wait. It can only delete the key that the caller was
-// permitted to put.
-func (q *queue) dequeue(ctx context.Context, p *entry) {
-	err := q.store.RootTxn(context.WithoutCancel(ctx), &wire.TxnRequest{
+// removal returns a transaction that deletes the key of p, unless it has been recreated.
+func (p *entry) removal() *wire.TxnRequest {
+	return &wire.TxnRequest{
 		Compare: createdAt(p.key, p.revision),
 		Success: []wire.RequestOp{{Delete: &wire.DeleteRangeRequest{Key: p.key}}},
+	}
+}
+
+// dequeue removes the entry of a cancelled or failed call, whose caller will not release it.
+func (q *queue) dequeue(ctx context.Context, p *entry) {
+	q.cleanUp(ctx, p, p.removal())
+}
+
+// withdraw removes the entry of a call that was cancelled while it was being queued, unless the entry is first by now.
+// A lagging member gets here late, and the client may hold the key through a retry with the same lease. etcd keeps
+// the key of such a call too.
+func (q *queue) withdraw(ctx context.Context, p *entry) {
+	noOlderKey := wire.Compare{
+		Key: p.prefix, RangeEnd: prefixEnd(p.prefix),
+		Result: compareGreater, Target: compareCreate, Operand: wire.OperandCreate, Int: p.revision - 1,
+	}
+	q.cleanUp(ctx, p, &wire.TxnRequest{
+		Compare: []wire.Compare{noOlderKey},
+		Failure: []wire.RequestOp{{Txn: p.removal()}},
 	})
+}
+
+// cleanUp runs txn as root, because the caller may have lost its permission during the wait. txn can only delete the
+// key that the caller was permitted to put.
+func (q *queue) cleanUp(ctx context.Context, p *entry, txn *wire.TxnRequest) {
+	err := q.store.RootTxn(context.WithoutCancel(ctx), txn)
 	if err != nil && !errors.Is(err, propose.ErrStopped) {
 		q.logger.Warn("the key of a wait that was given up remains until its lease ends",
 			zap.ByteString("key", p.key), zap.Error(err))
