@@ -34,7 +34,7 @@
 // failed robustness scenario also leaves its history and data directories there.
 //
 // etcd's linearizability check can time out, or use all memory and be killed, if a dozen or more writes have an unknown
-// outcome. The scenario then fails without a verdict. Its own restarts can leave that many. So can a disk stall of
+// outcome. The scenario then fails without a verdict. Restarting members can leave that many. So can a disk stall of
 // 0.7 s, which leaves more with Sluice than with etcd: after a timeout, the test's clients write again once a read
 // succeeds, and Sluice serves reads during the stall. Before you run the scenario again, check its saved history
 // against the order of the writes in the WAL:

@@ -11,7 +11,8 @@ import (
 // A request that was sent while the peer was down can hang until its timeout: the host drops the connection attempt, or
 // a proxy accepts it and never responds. The peer may return and connect its streams long before that.
 
-// overtakeAfter is how long a request can delay a stream. Healthy requests mostly end sooner, and so keep their order.
+// overtakeAfter is how often a waiting request checks for a stream. A request that ends sooner keeps its order. On a
+// slower link, a healthy request can be overtaken too; Raft tolerates that.
 const overtakeAfter = 50 * time.Millisecond
 
 // postResult is the outcome of one request.
