@@ -39,8 +39,7 @@ func beforeProposals(q *queueTest, steps ...func()) {
 	q.m.proposing.Store(&hook)
 }
 
-// A lagging member learns late that a cancelled call has created its key. By then, the client may hold that key
-// through a retry on another member.
+// A retry on another member can overtake the cleanup of the cancelled call.
 func TestCancelledCallDoesNotDeleteTheKeyThatItsRetryHolds(t *testing.T) {
 	for name, call := range map[string]queueCall{"lock": lockDirectly, "campaign": campaignDirectly} {
 		for state, held := range map[string]bool{"free": false, "held": true} {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"sync/atomic"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -24,6 +26,10 @@ const sessionTTL = 60
 
 // releaseKeyBytesMax is the longest key whose release bypasses admission, and so the memory limit.
 const releaseKeyBytesMax = 4 << 10
+
+// withdrawWithin is how soon after its cancellation a call must learn of its key to remove it. A lagging member learns
+// later. It then keeps the key, as etcd does, because a retry with the same lease may be waiting on it.
+const withdrawWithin = 100 * time.Millisecond
 
 // Enum values of etcdserverpb.Compare and RangeRequest.
 const (
@@ -92,6 +98,7 @@ func (q *queue) session(ctx context.Context, lease int64) (int64, error) {
 func (q *queue) enqueue(
 	ctx context.Context, name []byte, lease int64, value []byte,
 ) (admitted context.Context, p *entry, err error) {
+	anonymous := lease == 0 // the caller never learns the lease, so no retry can take over the key
 	if lease, err = q.session(ctx, lease); err != nil {
 		return nil, nil, err
 	}
@@ -102,6 +109,9 @@ func (q *queue) enqueue(
 	p.key = strconv.AppendInt(bytes.Clone(p.prefix), lease, 16)
 	owner := oldest(p.prefix)
 	owner.KeysOnly = true
+	var late atomic.Bool
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(withdrawWithin, func() { late.Store(true) }) })
+	defer stop()
 	// Wait for the outcome even if the caller cancels, because an orphaned key would block the queue. The proposal
 	// timeout bounds the wait.
 	r, err := q.store.Txn(context.WithoutCancel(ctx), &wire.TxnRequest{
@@ -121,7 +131,9 @@ func (q *queue) enqueue(
 	}
 	p.first = r.Responses[1].GetResponseRange().Kvs[0].CreateRevision == p.revision
 	err = ctx.Err() // only once, or a cancellation in between would fail the call and keep its key
-	if err != nil {
+	if err != nil && anonymous {
+		q.dequeue(ctx, p)
+	} else if err != nil && !late.Load() {
 		q.withdraw(ctx, p)
 	}
 	return admitted, p, err
@@ -201,8 +213,7 @@ func (q *queue) dequeue(ctx context.Context, p *entry) {
 }
 
 // withdraw removes the entry of a call that was cancelled while it was being queued, unless the entry is first by now.
-// A lagging member gets here late, and the client may hold the key through a retry with the same lease. etcd keeps
-// the key of such a call too.
+// The client may then hold it through a retry with the same lease. etcd keeps the key of such a call too.
 func (q *queue) withdraw(ctx context.Context, p *entry) {
 	noOlderKey := wire.Compare{
 		Key: p.prefix, RangeEnd: prefixEnd(p.prefix),
