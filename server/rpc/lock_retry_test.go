@@ -4,26 +4,52 @@ import (
 	"context"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
 	"google.golang.org/grpc/status"
 
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/concurrency"
 	"sluice/server/rpc/lockpb"
+	"sluice/stages/propose"
+	"sluice/stages/wire"
 )
 
 // queueCall is a Lock or Campaign on the queue "m". It bypasses gRPC, so it returns only after its cleanup.
-type queueCall func(ctx context.Context, q *queueTest, lease int64, value string) error
+type queueCall func(ctx context.Context, store concurrency.Store, lease int64, value string) error
 
-func lockDirectly(ctx context.Context, q *queueTest, lease int64, _ string) error {
-	server := concurrency.NewLockServer(localStore{q.Server}, q.logger)
+var queueCalls = map[string]queueCall{"lock": lockDirectly, "campaign": campaignDirectly}
+
+func lockDirectly(ctx context.Context, store concurrency.Store, lease int64, _ string) error {
+	server := concurrency.NewLockServer(store, zap.NewNop())
 	_, err := server.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: lease})
 	return err
 }
 
-func campaignDirectly(ctx context.Context, q *queueTest, lease int64, value string) error {
-	server := concurrency.NewElectionServer(localStore{q.Server}, q.logger)
+func campaignDirectly(ctx context.Context, store concurrency.Store, lease int64, value string) error {
+	server := concurrency.NewElectionServer(store, zap.NewNop())
 	_, err := server.Campaign(ctx, &electionpb.CampaignRequest{Name: []byte("m"), Lease: lease, Value: []byte(value)})
 	return err
+}
+
+// cancellingStore cancels a call just before the call learns the outcome of a transaction.
+type cancellingStore struct {
+	localStore
+	cancel context.CancelFunc
+}
+
+func (s cancellingStore) Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error) {
+	defer s.cancel()
+	return s.localStore.Txn(ctx, r)
+}
+
+// cancelEarly makes a call, and cancels it while it enters the queue.
+func (q *queueTest) cancelEarly(call queueCall, lease int64) {
+	q.t.Helper()
+	ctx, cancel := context.WithCancel(q.ctx)
+	defer cancel()
+	err := call(ctx, cancellingStore{localStore{q.Server}, cancel}, lease, "")
+	q.mustBe("cancelled", err, status.FromContextError(context.Canceled).Err())
 }
 
 // beforeProposals runs one step before each of the next proposals. A step's own proposals do not count.
@@ -41,22 +67,21 @@ func beforeProposals(q *queueTest, steps ...func()) {
 
 // A retry on another member can overtake the cleanup of the cancelled call.
 func TestCancelledCallDoesNotDeleteTheKeyThatItsRetryHolds(t *testing.T) {
-	for name, call := range map[string]queueCall{"lock": lockDirectly, "campaign": campaignDirectly} {
+	for name, call := range queueCalls {
 		for state, held := range map[string]bool{"free": false, "held": true} {
 			t.Run(name+"/"+state, func(t *testing.T) {
 				q := newQueueTest(t, 1, 2)
+				store := localStore{q.Server}
 				if held {
-					q.succeed("holder", call(q.ctx, q, 1, ""))
+					q.succeed("holder", call(q.ctx, store, 1, ""))
 				}
-				ctx, cancel := context.WithCancel(q.ctx)
-				defer cancel()
 				retried := false
-				beforeProposals(q, cancel, func() {
+				beforeProposals(q, func() {}, func() {
 					q.unlocked("m/1")
-					q.succeed("retry", call(q.ctx, q, 2, ""))
+					q.succeed("retry", call(q.ctx, store, 2, ""))
 					retried = true
 				})
-				q.mustBe("cancelled", call(ctx, q, 2, ""), status.FromContextError(context.Canceled).Err())
+				q.cancelEarly(call, 2)
 				if keys := q.keys(); keys != "m/2" || !retried {
 					t.Errorf("the keys are %q, want the retry's m/2; retried before the cleanup: %v", keys, retried)
 				}
@@ -65,17 +90,68 @@ func TestCancelledCallDoesNotDeleteTheKeyThatItsRetryHolds(t *testing.T) {
 	}
 }
 
-func TestLeaderKeepsLeadingIfItCancelsAnotherCampaign(t *testing.T) {
-	q := newQueueTest(t, 1)
-	q.succeed("first", campaignDirectly(q.ctx, q, 1, "one"))
-	ctx, cancel := context.WithCancel(q.ctx)
-	defer cancel()
-	beforeProposals(q, func() {}, func() {
+// A paused member can begin a call long after the client has cancelled it and retried.
+func TestCancelledCallDoesNotDeleteTheKeyOnWhichAnotherCallWaits(t *testing.T) {
+	for name, call := range queueCalls {
+		t.Run(name, func(t *testing.T) {
+			q := newQueueTest(t, 1, 2)
+			store := localStore{q.Server}
+			q.succeed("holder", call(q.ctx, store, 1, ""))
+			_, retry := q.begin("m/2", func(ctx context.Context) error { return call(ctx, store, 2, "") })
+			q.cancelEarly(call, 2)
+			q.unlocked("m/1")
+			q.succeed("retry", <-retry)
+		})
+	}
+}
+
+func TestCancelledCallWithoutALeaseRemovesItsKeyEvenIfItIsFirst(t *testing.T) {
+	for name, call := range queueCalls {
+		q := newQueueTest(t)
+		q.cancelEarly(call, 0)
+		if keys := q.keys(); keys != "" {
+			t.Errorf("%s: the keys %q remain", name, keys)
+		}
+	}
+}
+
+func TestCandidateKeepsItsKeyIfItCancelsAnotherCampaign(t *testing.T) {
+	for want, lease := range map[string]int64{"m/1": 1, "m/1 m/2": 2} {
+		q := newQueueTest(t, 1, 2)
+		store := localStore{q.Server}
+		q.succeed("leader", campaignDirectly(q.ctx, store, 1, "one"))
+		if lease != 1 {
+			q.begin("m/2", func(ctx context.Context) error { return q.campaign(ctx, "m", lease, "one") })
+		}
+		ctx, cancel := context.WithCancel(q.ctx)
+		beforeProposals(q, func() {}, cancel) // while the new value is being proclaimed
+		q.mustBe("again", campaignDirectly(ctx, store, lease, "two"), status.FromContextError(context.Canceled).Err())
 		cancel()
-		q.m.refuse.Store(&context.Canceled)
-	}, func() { q.m.refuse.Store(nil) })
-	q.mustBe("again", campaignDirectly(ctx, q, 1, "two"), status.FromContextError(context.Canceled).Err())
-	if keys := q.keys(); keys != "m/1" {
-		t.Errorf("the keys are %q, want the leader's m/1", keys)
+		if keys := q.keys(); keys != want {
+			t.Errorf("the keys are %q, want %q", keys, want)
+		}
+	}
+}
+
+// A member that cannot read may not be able to write either. Its deletion could then commit after a retry has won.
+func TestFailedCampaignKeepsItsKeyOnlyIfTheMemberLags(t *testing.T) {
+	for name, c := range map[string]struct {
+		failure error
+		lease   int64
+		want    string
+	}{
+		"timeout":               {propose.ErrTimeout, 2, "m/1 m/2"},
+		"new leader":            {propose.ErrLeaderChanged, 2, "m/1 m/2"},
+		"overload":              {propose.ErrTooManyRequests, 2, "m/1"},
+		"timeout without lease": {propose.ErrTimeout, 0, "m/1"},
+	} {
+		q := newQueueTest(t, 1, 2)
+		store := localStore{q.Server}
+		q.succeed("leader", campaignDirectly(q.ctx, store, 1, ""))
+		q.m.reading.Store(new(func() error { return c.failure }))
+		err := campaignDirectly(q.ctx, store, c.lease, "")
+		if keys := q.keys(); err == nil || keys != c.want {
+			t.Errorf("%s: the error is %v, and the keys are %q, want %q", name, err, keys, c.want)
+		}
 	}
 }

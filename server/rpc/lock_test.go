@@ -21,7 +21,6 @@ import (
 
 	"sluice/server/internal/response"
 	"sluice/server/rpc/electionpb"
-	"sluice/server/rpc/internal/concurrency"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
@@ -225,27 +224,13 @@ func TestCancelledWaits(t *testing.T) {
 	}
 }
 
-// A call that is cancelled while its key is being created leaves no key behind, unless that key is first in the queue.
+// A call that is cancelled just as its key is created removes the key, unless it is first in the queue.
 func TestCancelledEarly(t *testing.T) {
 	q := newQueueTest(t, 1, 2)
-	locks := concurrency.NewLockServer(localStore{q.Server}, q.logger)
-	elections := concurrency.NewElectionServer(localStore{q.Server}, q.logger)
-	lock := func(ctx context.Context, lease int64) error {
-		_, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: lease})
-		return err
-	}
-	campaign := func(ctx context.Context, lease int64) error {
-		_, err := elections.Campaign(ctx, &electionpb.CampaignRequest{Name: []byte("m"), Lease: lease})
-		return err
-	}
 	early := func(want string, lease int64) {
 		t.Helper()
-		for what, call := range map[string]func(context.Context, int64) error{"lock": lock, "campaign": campaign} {
-			ctx, cancel := context.WithCancel(q.ctx)
-			hook := cancel
-			q.m.proposing.Store((*func())(&hook))
-			q.mustBe(what, call(ctx, lease), status.FromContextError(context.Canceled).Err())
-			q.m.proposing.Store(nil)
+		for what, call := range queueCalls {
+			q.cancelEarly(call, lease)
 			if got := q.keys(); got != want {
 				t.Errorf("%s with lease %d: keys %q, want %q", what, lease, got, want)
 			}
@@ -291,7 +276,7 @@ func TestCancelledWaitWithoutToken(t *testing.T) {
 	}
 }
 
-// A wait whose reads fail in the end is over, and its key is gone: Campaign's as well as Lock's.
+// A wait ends if its reads time out. As in etcd, Lock then removes its key and Campaign keeps it.
 func TestFailedWaits(t *testing.T) {
 	q := newQueueTest(t, 1, 2, 3)
 	q.succeed("first", q.acquire(q.ctx, "m", 1))
@@ -302,7 +287,7 @@ func TestFailedWaits(t *testing.T) {
 	q.unlocked("m/1")
 	q.mustBe("lock", <-lock, unknown("etcdserver: request timed out"))
 	q.mustBe("campaign", <-campaign, unknown("etcdserver: request timed out"))
-	if left := q.keys(); left != "" {
+	if left := q.keys(); left != "m/3" {
 		t.Errorf("keys: %q", left)
 	}
 }

@@ -6,10 +6,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/status"
 
 	"sluice/server/rpc/electionpb"
-	"sluice/server/rpc/internal/concurrency"
 	"sluice/server/rpc/lockpb"
 )
 
@@ -38,21 +36,15 @@ func TestOverloadedMemberRemovesCancelledWaiters(t *testing.T) {
 func TestRemovalOfCancelledWaiterIsNotRetried(t *testing.T) {
 	q := newQueueTest(t, 1, 2)
 	q.succeed("lock", q.acquire(q.ctx, "m", 1))
-	ctx, cancel := context.WithCancel(q.ctx)
-	defer cancel()
 	proposals := 0
 	hook := func() {
-		switch proposals++; proposals {
-		case 1: // the waiter's key
-			cancel()
-		case 2: // its removal
+		proposals++
+		if proposals == 2 { // the removal of the waiter's key
 			q.m.systemRefusals.Store(1)
 		}
 	}
 	q.m.proposing.Store(&hook)
-	locks := concurrency.NewLockServer(localStore{q.Server}, q.logger)
-	_, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: 2})
-	q.mustBe("lock", err, status.FromContextError(context.Canceled).Err())
+	q.cancelEarly(lockDirectly, 2)
 	if keys := q.keys(); proposals != 2 || keys != "m/1 m/2" {
 		t.Errorf("%d proposals left the keys %q", proposals, keys)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/release"
+	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 )
@@ -41,8 +42,17 @@ func (s *electionServer) Campaign(
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	if err := s.lead(admitted, p, r.Value); err != nil {
-		if !p.first || ctx.Err() == nil { // a leader that cancels a further campaign still acts as the leader
+	if !p.created && !bytes.Equal(p.value, r.Value) {
+		if _, err := s.proclaim(admitted, p.key, p.revision, p.lease, r.Value); err != nil {
+			if ctx.Err() == nil { // as in etcd, a cancellation leaves the key to the earlier call that created it
+				s.dequeue(ctx, p)
+			}
+			return nil, s.status(ctx, err)
+		}
+	}
+	if err := s.lead(admitted, p); err != nil {
+		// A lagging member keeps the key, as etcd does. Its deletion could commit after a retry has won.
+		if r.Lease == 0 || ctx.Err() != nil || !lagging(err) {
 			s.dequeue(ctx, p)
 		}
 		return nil, s.status(ctx, err)
@@ -53,14 +63,14 @@ func (s *electionServer) Campaign(
 	}, nil
 }
 
-// lead updates the value of an existing entry if it differs, and waits until the entry is first. A candidate whose
-// key was deleted meanwhile gets errNotLeader. etcd omits that check and reports it as the leader.
-func (s *electionServer) lead(ctx context.Context, p *entry, value []byte) error {
-	if !p.created && !bytes.Equal(p.value, value) {
-		if _, err := s.proclaim(ctx, p.key, p.revision, p.lease, value); err != nil {
-			return err
-		}
-	}
+// lagging reports whether a read failed because the member could not reach a leader or catch up with it.
+func lagging(err error) bool {
+	return errors.Is(err, propose.ErrTimeout) || errors.Is(err, propose.ErrLeaderChanged)
+}
+
+// lead waits until the entry is first. A candidate whose key was deleted meanwhile gets errNotLeader. etcd omits that
+// check and reports it as the leader.
+func (s *electionServer) lead(ctx context.Context, p *entry) error {
 	if p.first {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -27,8 +26,8 @@ const sessionTTL = 60
 // releaseKeyBytesMax is the longest key whose release bypasses admission, and so the memory limit.
 const releaseKeyBytesMax = 4 << 10
 
-// withdrawWithin is how soon after its cancellation a call must learn of its key to remove it. A lagging member learns
-// later. It then keeps the key, as etcd does, because a retry with the same lease may be waiting on it.
+// withdrawWithin is how long a cancelled call waits to learn whether it has created its key. A lagging member learns
+// too late. It then neither creates nor removes the key, as in etcd, because the client may have retried by then.
 const withdrawWithin = 100 * time.Millisecond
 
 // Enum values of etcdserverpb.Compare and RangeRequest.
@@ -109,12 +108,14 @@ func (q *queue) enqueue(
 	p.key = strconv.AppendInt(bytes.Clone(p.prefix), lease, 16)
 	owner := oldest(p.prefix)
 	owner.KeysOnly = true
-	var late atomic.Bool
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(withdrawWithin, func() { late.Store(true) }) })
-	defer stop()
-	// Wait for the outcome even if the caller cancels, because an orphaned key would block the queue. The proposal
-	// timeout bounds the wait.
-	r, err := q.store.Txn(context.WithoutCancel(ctx), &wire.TxnRequest{
+	// The transaction outlasts a cancellation, so that the call can remove its key. The proposal timeout bounds the wait.
+	extended, abandon := context.WithCancel(context.WithoutCancel(ctx))
+	defer abandon()
+	if !anonymous {
+		stop := context.AfterFunc(ctx, func() { time.AfterFunc(withdrawWithin, abandon) })
+		defer stop()
+	}
+	r, err := q.store.Txn(extended, &wire.TxnRequest{
 		Compare: createdAt(p.key, 0),
 		Success: []wire.RequestOp{
 			{Put: &wire.PutRequest{Key: p.key, Value: value, Lease: lease}}, {Range: owner},
@@ -133,7 +134,7 @@ func (q *queue) enqueue(
 	err = ctx.Err() // only once, or a cancellation in between would fail the call and keep its key
 	if err != nil && anonymous {
 		q.dequeue(ctx, p)
-	} else if err != nil && !late.Load() {
+	} else if err != nil && p.created {
 		q.withdraw(ctx, p)
 	}
 	return admitted, p, err
@@ -212,7 +213,7 @@ func (q *queue) dequeue(ctx context.Context, p *entry) {
 	q.cleanUp(ctx, p, p.removal())
 }
 
-// withdraw removes the entry of a call that was cancelled while it was being queued, unless the entry is first by now.
+// withdraw removes the entry that a call created while it was being cancelled, unless the entry is first by now.
 // The client may then hold it through a retry with the same lease. etcd keeps the key of such a call too.
 func (q *queue) withdraw(ctx context.Context, p *entry) {
 	noOlderKey := wire.Compare{

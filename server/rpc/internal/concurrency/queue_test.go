@@ -16,18 +16,24 @@ import (
 // busyLock is a Store in which an older key holds the lock.
 type busyLock struct {
 	Store
-	queued bool   // the caller's key exists
-	during func() // if set, runs before the outcome of Txn arrives
+	queued bool          // the caller's key exists
+	lag    time.Duration // between the creation of the key and the outcome
+	outage time.Duration // before the transaction can be proposed
 }
 
 func (*busyLock) GrantLease(context.Context, int64) (int64, error) { return 7, nil }
 
 func (*busyLock) Admit(ctx context.Context) (context.Context, error) { return ctx, nil }
 
-func (s *busyLock) Txn(context.Context, *wire.TxnRequest) (*pb.TxnResponse, error) {
+func (s *busyLock) Txn(ctx context.Context, _ *wire.TxnRequest) (*pb.TxnResponse, error) {
+	wait.Advance(s.outage)
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
 	s.queued = true
-	if s.during != nil {
-		s.during()
+	wait.Advance(s.lag)
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
 	}
 	owner := &pb.ResponseOp_ResponseRange{ResponseRange: &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{CreateRevision: 2}}}}
 	responses := []*pb.ResponseOp{{}, {Response: owner}}
@@ -53,38 +59,36 @@ func (c *cancelledLater) Err() error {
 	return nil
 }
 
-func TestCallThatIsCancelledWhileItEntersTheQueueLeavesNoKey(t *testing.T) {
+func TestNoCancellationFallsBetweenTheCleanupAndTheError(t *testing.T) {
 	for calls := range 3 {
-		store := &busyLock{}
-		_, _, err := (&queue{store: store}).enqueue(&cancelledLater{t.Context(), calls}, []byte("lock"), 1, nil)
-		if store.queued != (err == nil) {
-			t.Errorf("cancelled after %d checks: the error is %v, and the key exists: %v", calls, err, store.queued)
-		}
+		bubble.Test(t, func(t *testing.T) {
+			store := &busyLock{}
+			_, _, err := (&queue{store: store}).enqueue(&cancelledLater{t.Context(), calls}, []byte("lock"), 1, nil)
+			if store.queued != (err == nil) {
+				t.Errorf("cancelled after %d checks: the error is %v, and the key exists: %v", calls, err, store.queued)
+			}
+		})
 	}
 }
 
-func TestLaggingMemberKeepsTheKeyThatARetryMayWaitOn(t *testing.T) {
+func TestCancelledCallWithItsOwnLeaseChangesNothingLater(t *testing.T) {
+	const timeout = time.Second
 	for name, c := range map[string]struct {
-		lease         int64
-		before, after time.Duration // the wait for the outcome, around the cancellation
-		kept          bool
+		store busyLock
+		lease int64
+		kept  bool
 	}{
-		"late outcome":              {lease: 1, after: 101 * time.Millisecond, kept: true},
-		"prompt outcome":            {lease: 1, after: 99 * time.Millisecond},
-		"late cancellation":         {lease: 1, before: time.Second},
-		"lease that no retry knows": {after: time.Second},
+		"prompt outcome":            {store: busyLock{lag: timeout + 99*time.Millisecond}, lease: 1},
+		"late outcome":              {store: busyLock{lag: timeout + 101*time.Millisecond}, lease: 1, kept: true},
+		"late proposal":             {store: busyLock{outage: 2 * timeout}, lease: 1},
+		"lease that no retry knows": {store: busyLock{lag: 2 * timeout}},
 	} {
 		bubble.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithCancel(t.Context())
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
-			store := &busyLock{during: func() {
-				wait.Advance(c.before)
-				cancel()
-				wait.Advance(c.after)
-			}}
-			_, _, err := (&queue{store: store}).enqueue(ctx, []byte("lock"), c.lease, nil)
-			if err == nil || store.queued != c.kept {
-				t.Errorf("%s: the error is %v, and the key exists: %v", name, err, store.queued)
+			_, _, err := (&queue{store: &c.store}).enqueue(ctx, []byte("lock"), c.lease, nil)
+			if err == nil || c.store.queued != c.kept {
+				t.Errorf("%s: the error is %v, and the key exists: %v", name, err, c.store.queued)
 			}
 		})
 	}
