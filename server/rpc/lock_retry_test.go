@@ -115,7 +115,7 @@ func TestCancelledCallWithoutALeaseRemovesItsKeyEvenIfItIsFirst(t *testing.T) {
 	}
 }
 
-func TestCandidateKeepsItsKeyIfItCancelsAnotherCampaign(t *testing.T) {
+func TestCandidateKeepsItsKeyIfItCancelsTheUpdateOfItsValue(t *testing.T) {
 	for want, lease := range map[string]int64{"m/1": 1, "m/1 m/2": 2} {
 		q := newQueueTest(t, 1, 2)
 		store := localStore{q.Server}
@@ -129,6 +129,35 @@ func TestCandidateKeepsItsKeyIfItCancelsAnotherCampaign(t *testing.T) {
 		cancel()
 		if keys := q.keys(); keys != want {
 			t.Errorf("the keys are %q, want %q", keys, want)
+		}
+	}
+}
+
+// The resignation can wait for a leader while the client retries on another member.
+func TestCancellationEndsTheResignationAfterAFailedUpdate(t *testing.T) {
+	q := newQueueTest(t, 1)
+	store := localStore{q.Server}
+	q.succeed("leader", campaignDirectly(q.ctx, store, 1, "one"))
+	ctx, cancel := context.WithCancel(q.ctx)
+	defer cancel()
+	beforeProposals(q, func() {}, func() { q.m.refuse.Store(&propose.ErrTimeout) }, func() {
+		q.m.refuse.Store(nil)
+		cancel()
+	})
+	q.mustBe("again", campaignDirectly(ctx, store, 1, "two"), status.FromContextError(context.Canceled).Err())
+	if keys := q.keys(); keys != "m/1" {
+		t.Errorf("the keys are %q, want the leader's m/1", keys)
+	}
+}
+
+func TestCallThatIsAlreadyCancelledCreatesNoKey(t *testing.T) {
+	for name, call := range queueCalls {
+		q := newQueueTest(t, 1)
+		ctx, cancel := context.WithCancel(q.ctx)
+		cancel()
+		q.mustBe(name, call(ctx, localStore{q.Server}, 1, ""), status.FromContextError(context.Canceled).Err())
+		if keys := q.keys(); keys != "" {
+			t.Errorf("%s: the keys %q remain", name, keys)
 		}
 	}
 }

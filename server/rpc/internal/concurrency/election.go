@@ -45,7 +45,7 @@ func (s *electionServer) Campaign(
 	if !p.created && !bytes.Equal(p.value, r.Value) {
 		if _, err := s.proclaim(admitted, p.key, p.revision, p.lease, r.Value); err != nil {
 			if ctx.Err() == nil { // as in etcd, a cancellation leaves the key to the earlier call that created it
-				s.dequeue(ctx, p)
+				s.cleanUp(ctx, p, p.removal())
 			}
 			return nil, s.status(ctx, err)
 		}

@@ -27,7 +27,7 @@ const sessionTTL = 60
 const releaseKeyBytesMax = 4 << 10
 
 // withdrawWithin is how long a cancelled call waits to learn whether it has created its key. A lagging member learns
-// too late. It then neither creates nor removes the key, as in etcd, because the client may have retried by then.
+// too late. As in etcd, it then proposes nothing more, because the client may have retried with the same key.
 const withdrawWithin = 100 * time.Millisecond
 
 // Enum values of etcdserverpb.Compare and RangeRequest.
@@ -104,6 +104,9 @@ func (q *queue) enqueue(
 	if admitted, err = q.store.Admit(ctx); err != nil { // may wait for a token, so it needs the cancellable context
 		return nil, nil, err
 	}
+	if err = ctx.Err(); err != nil {
+		return nil, nil, err
+	}
 	p = &entry{prefix: queuePrefix(name), lease: lease}
 	p.key = strconv.AppendInt(bytes.Clone(p.prefix), lease, 16)
 	owner := oldest(p.prefix)
@@ -134,7 +137,7 @@ func (q *queue) enqueue(
 	err = ctx.Err() // only once, or a cancellation in between would fail the call and keep its key
 	if err != nil && anonymous {
 		q.dequeue(ctx, p)
-	} else if err != nil && p.created {
+	} else if err != nil && p.created && extended.Err() == nil { // under a prefix quota, even a late outcome arrives
 		q.withdraw(ctx, p)
 	}
 	return admitted, p, err
@@ -210,7 +213,7 @@ func (p *entry) removal() *wire.TxnRequest {
 
 // dequeue removes the entry of a cancelled or failed call, whose caller will not release it.
 func (q *queue) dequeue(ctx context.Context, p *entry) {
-	q.cleanUp(ctx, p, p.removal())
+	q.cleanUp(context.WithoutCancel(ctx), p, p.removal())
 }
 
 // withdraw removes the entry that a call created while it was being cancelled, unless the entry is first by now.
@@ -220,7 +223,7 @@ func (q *queue) withdraw(ctx context.Context, p *entry) {
 		Key: p.prefix, RangeEnd: prefixEnd(p.prefix),
 		Result: compareGreater, Target: compareCreate, Operand: wire.OperandCreate, Int: p.revision - 1,
 	}
-	q.cleanUp(ctx, p, &wire.TxnRequest{
+	q.cleanUp(context.WithoutCancel(ctx), p, &wire.TxnRequest{
 		Compare: []wire.Compare{noOlderKey},
 		Failure: []wire.RequestOp{{Txn: p.removal()}},
 	})
@@ -229,7 +232,7 @@ func (q *queue) withdraw(ctx context.Context, p *entry) {
 // cleanUp runs txn as root, because the caller may have lost its permission during the wait. txn can only delete the
 // key that the caller was permitted to put.
 func (q *queue) cleanUp(ctx context.Context, p *entry, txn *wire.TxnRequest) {
-	err := q.store.RootTxn(context.WithoutCancel(ctx), txn)
+	err := q.store.RootTxn(ctx, txn)
 	if err != nil && !errors.Is(err, propose.ErrStopped) {
 		q.logger.Warn("the key of a wait that was given up remains until its lease ends",
 			zap.ByteString("key", p.key), zap.Error(err))

@@ -19,6 +19,7 @@ type busyLock struct {
 	queued bool          // the caller's key exists
 	lag    time.Duration // between the creation of the key and the outcome
 	outage time.Duration // before the transaction can be proposed
+	awaits bool          // a proposed transaction ignores its context, as it does under a prefix quota
 }
 
 func (*busyLock) GrantLease(context.Context, int64) (int64, error) { return 7, nil }
@@ -32,7 +33,7 @@ func (s *busyLock) Txn(ctx context.Context, _ *wire.TxnRequest) (*pb.TxnResponse
 	}
 	s.queued = true
 	wait.Advance(s.lag)
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && !s.awaits {
 		return nil, ctx.Err()
 	}
 	owner := &pb.ResponseOp_ResponseRange{ResponseRange: &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{CreateRevision: 2}}}}
@@ -60,7 +61,7 @@ func (c *cancelledLater) Err() error {
 }
 
 func TestNoCancellationFallsBetweenTheCleanupAndTheError(t *testing.T) {
-	for calls := range 3 {
+	for calls := range 4 {
 		bubble.Test(t, func(t *testing.T) {
 			store := &busyLock{}
 			_, _, err := (&queue{store: store}).enqueue(&cancelledLater{t.Context(), calls}, []byte("lock"), 1, nil)
@@ -71,7 +72,7 @@ func TestNoCancellationFallsBetweenTheCleanupAndTheError(t *testing.T) {
 	}
 }
 
-func TestCancelledCallWithItsOwnLeaseChangesNothingLater(t *testing.T) {
+func TestCancelledCallProposesNothingOnceARetryMayShareItsKey(t *testing.T) {
 	const timeout = time.Second
 	for name, c := range map[string]struct {
 		store busyLock
@@ -80,6 +81,7 @@ func TestCancelledCallWithItsOwnLeaseChangesNothingLater(t *testing.T) {
 	}{
 		"prompt outcome":            {store: busyLock{lag: timeout + 99*time.Millisecond}, lease: 1},
 		"late outcome":              {store: busyLock{lag: timeout + 101*time.Millisecond}, lease: 1, kept: true},
+		"late, awaited outcome":     {store: busyLock{lag: 2 * timeout, awaits: true}, lease: 1, kept: true},
 		"late proposal":             {store: busyLock{outage: 2 * timeout}, lease: 1},
 		"lease that no retry knows": {store: busyLock{lag: 2 * timeout}},
 	} {
