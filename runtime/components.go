@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/periodic"
 	"sluice/internal/usage"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/leadership"
@@ -17,7 +18,6 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
-	"sluice/tracing"
 )
 
 // newRecovery returns the recovery workers of a member that has only its configuration and volumes.
@@ -128,13 +128,12 @@ func (c *Config) diskStallMax() time.Duration {
 
 // tick sends ticks to all stages. A pending tick is replaced, never queued.
 func (m *Member) tick(ctx context.Context) error {
-	newTicker := time.NewTicker // members whose ticks coincide would split more votes
-	if m.cfg.OwnsProcess {
-		newTicker = tracing.NewTicker
+	heartbeat := periodic.NewTicker(m.cfg.Heartbeat)
+	if !m.cfg.OwnsProcess {
+		heartbeat.Reset(m.cfg.Heartbeat) // leaves the grid, because members whose ticks coincide would split more votes
 	}
-	heartbeat := newTicker(m.cfg.Heartbeat)
 	defer heartbeat.Stop()
-	pulse := tracing.NewTicker(100 * time.Millisecond)
+	pulse := periodic.NewTicker(100 * time.Millisecond)
 	defer pulse.Stop()
 	for {
 		select {

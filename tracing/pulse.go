@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice/internal/calls"
+	"sluice/internal/periodic"
 )
 
 // A process that is stopped, or gets no share of the machine, looks to others like a slow network. It notices that
@@ -13,7 +14,7 @@ import (
 
 const (
 	// pulseEvery also bounds the time without preemption: see package server/internal/daemon/socket.
-	pulseEvery = tickerStep
+	pulseEvery = periodic.Step
 	// pulseLate is how long after the one before a beat may come before the time between is told of.
 	pulseLate = 2 * pulseEvery
 	// pulseSuspect is the same for verdicts, which have other evidence too.
@@ -67,7 +68,7 @@ func (t *Tracer) Feel(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	surveying.Go(func() { t.runSurvey(ctx) })
-	ticker := NewTicker(pulseEvery)
+	ticker := periodic.NewTicker(pulseEvery)
 	defer ticker.Stop()
 	var unclaimed Stamp // the latest pause, until a call shows that it had clients
 	// The first tick can be late by a whole period, which is no pause.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/internal/cause"
+	"sluice/internal/periodic"
 	"sluice/tracing/internal/budget"
 )
 
@@ -146,7 +147,7 @@ func (m *stallMonitor) around(story *Story, took, age int64) []stall {
 		return m.during(seen-2*took, seen+took)
 	}
 	now := Clock()
-	return m.during(now-took-max(age, int64(3*tickerStep))-int64(askMax), now)
+	return m.during(now-took-max(age, int64(3*periodic.Step))-int64(askMax), now)
 }
 
 // shiftStalls returns a copy of the stalls with offset added to their times.

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"sluice/internal/calls"
+	"sluice/internal/periodic"
 	"sluice/tracing/internal/budget"
 	"sluice/tracing/internal/flood"
 	"sluice/tracing/metrics"
 )
 
 const (
-	surveyEvery   = 5 * tickerStep
+	surveyEvery   = 5 * periodic.Step
 	surveySamples = 12
 	// surveyDelay lets the stages stamp the newest sample's batch, which they do after releasing its response.
 	surveyDelay = 20 * time.Millisecond
@@ -90,7 +91,7 @@ func (s *survey) take(few bool) (samples map[*request]time.Duration, mean time.D
 
 // runSurvey runs a round at every tick until ctx ends.
 func (t *Tracer) runSurvey(ctx context.Context) {
-	ticker := NewTicker(surveyEvery)
+	ticker := periodic.NewTicker(surveyEvery)
 	defer ticker.Stop()
 	for last := Clock(); ; {
 		select {

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/periodic"
 	"sluice/tracing/internal/budget"
 	"sluice/tracing/internal/sampling"
 )
@@ -48,7 +49,7 @@ type worker struct {
 func (t *Tracer) Run(ctx context.Context) error {
 	now := Clock()
 	w := worker{Tracer: t, ticks: [2]int64{now, now}, lookedUp: make(chan []pendingPart, 1), spared: map[uint64]int64{}}
-	ticker := NewTicker(tickerStep)
+	ticker := periodic.NewTicker(periodic.Step)
 	defer ticker.Stop()
 	ready := t.in.Receiver().Ready()
 	for {
@@ -80,13 +81,13 @@ func (t *Tracer) Run(ctx context.Context) error {
 }
 
 // sleepWhileIdle spares a member without tracing all ticks until its next slow request.
-func (w *worker) sleepWhileIdle(ctx context.Context, ticker *time.Ticker) {
+func (w *worker) sleepWhileIdle(ctx context.Context, ticker *periodic.Ticker) {
 	if w.buffer != nil || len(w.pending) > 0 || w.lookingUp || !w.outliers.Empty() {
 		return
 	}
 	select {
 	case <-w.offered:
-		ticker.Reset(tickerStep)
+		ticker.Reset(periodic.Step)
 	case <-w.hurry:
 	case <-ctx.Done():
 	}

@@ -68,6 +68,7 @@ func (s *Server) DialLocal() (*grpc.ClientConn, error) {
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.DialMemory(ctx) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithUnaryInterceptor(nameFence),
+		grpc.WithIdleTimeout(0), // even when stopped, its timer can keep a closed member in memory for 30 minutes
 		// grpc-go's dynamic window would buffer up to 16 MiB for each watcher that waits for memory.
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(16<<20),
 		grpc.WithDefaultCallOptions(

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"sluice/internal/periodic"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
-	"sluice/tracing"
 )
 
 const (
@@ -71,7 +71,7 @@ func (d *Directory) CheckPeers(ctx context.Context, peers Peers) error {
 // Watch returns an error once a member of cluster turns out to be too old. The transport rejects such peers, so a
 // member that has started before them would wait forever. Watch returns nil when the cluster version rules them out.
 func Watch(ctx context.Context, env worker.Env, peers Peers, cluster uint64, table func() *members.Table) error {
-	ticker := tracing.NewTicker(watchInterval)
+	ticker := periodic.NewTicker(watchInterval)
 	defer ticker.Stop()
 	for {
 		select {

@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/periodic"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
-	"sluice/tracing"
 )
 
 var (
@@ -180,7 +180,7 @@ func (f *Fence) Update(change func(*Marker)) error {
 
 // Run keeps the marker file current. It returns ErrMembershipDiffers when the member must stop.
 func (f *Fence) Run(ctx context.Context) error {
-	ticker := tracing.NewTicker(f.env.Election)
+	ticker := periodic.NewTicker(f.env.Election)
 	defer ticker.Stop()
 	for {
 		select {

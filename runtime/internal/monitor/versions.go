@@ -8,12 +8,12 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.uber.org/zap"
 
+	"sluice/internal/periodic"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/system"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
-	"sluice/tracing"
 )
 
 // versionInterval is how often the leader compares the cluster version with the members' versions.
@@ -56,11 +56,11 @@ func (m *Versions) Run(ctx context.Context) error {
 	case <-m.env.Stopping:
 		return nil
 	}
-	ticker := tracing.NewTicker(versionInterval)
+	ticker := periodic.NewTicker(versionInterval)
 	defer ticker.Stop()
 	var downgrades <-chan time.Time
 	if m.cfg.DowngradeCheck > 0 {
-		t := tracing.NewTicker(m.cfg.DowngradeCheck)
+		t := periodic.NewTicker(m.cfg.DowngradeCheck)
 		defer t.Stop()
 		downgrades = t.C
 	}

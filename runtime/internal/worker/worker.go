@@ -9,8 +9,8 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/pacer"
+	"sluice/internal/periodic"
 	"sluice/mailbox"
-	"sluice/tracing"
 )
 
 // Env describes the member that a worker belongs to.
@@ -73,7 +73,7 @@ func Each[T any](ctx context.Context, env Env, ch <-chan T, fn func(context.Cont
 
 // Every calls fn once per interval, until fn or Await returns an error.
 func Every(ctx context.Context, env Env, interval time.Duration, fn func(context.Context) error) error {
-	ticker := tracing.NewTicker(interval)
+	ticker := periodic.NewTicker(interval)
 	defer ticker.Stop()
 	return Each(ctx, env, ticker.C, fn)
 }

@@ -11,7 +11,7 @@ import (
 
 	goruntime "runtime"
 
-	"sluice/tracing"
+	"sluice/internal/periodic"
 )
 
 const (
@@ -148,7 +148,7 @@ func pace(environ []string, limit heapLimit) (stop func()) {
 
 // releaseWhenIdle returns memory to the kernel while the process is idle, when a collection delays no request.
 func (p *pacing) releaseWhenIdle() {
-	tick := tracing.NewTicker(idleInterval)
+	tick := periodic.NewTicker(idleInterval)
 	defer tick.Stop()
 	var idle idleness
 	for {

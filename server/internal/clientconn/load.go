@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice/tracing"
+	"sluice/internal/periodic"
 )
 
 const (
@@ -172,7 +172,7 @@ func byWeight(sums map[loadKey]Load) []loadKey {
 
 // Run rotates the slots until ctx is done.
 func (t *Tracker) Run(ctx context.Context) {
-	tick := tracing.NewTicker(loadSlot)
+	tick := periodic.NewTicker(loadSlot)
 	defer tick.Stop()
 	for {
 		select {

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"sluice/internal/periodic"
 	"sluice/mailbox"
 	"sluice/server/internal/clientconn"
 	"sluice/tracing"
@@ -289,7 +290,7 @@ func (b *Budget) stalled() (callers []clientconn.Caller) {
 
 // Run calls abort for each stalled response until ctx is done. abort must reset the call or close its connection.
 func (b *Budget) Run(ctx context.Context, abort func(clientconn.Caller)) {
-	ticker := tracing.NewTicker(max(b.stall/(2*contendedDivisor), time.Millisecond))
+	ticker := periodic.NewTicker(max(b.stall/(2*contendedDivisor), time.Millisecond))
 	defer ticker.Stop()
 	for {
 		select {

@@ -6,7 +6,7 @@ import (
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"sluice/tracing"
+	"sluice/internal/periodic"
 )
 
 const (
@@ -79,7 +79,7 @@ func (s *State) Defragment() (done func()) {
 func (s *State) Start(ctx context.Context) {
 	s.updateHealth()
 	go func() {
-		ticker := tracing.NewTicker(s.cfg.ElectionTimeout)
+		ticker := periodic.NewTicker(s.cfg.ElectionTimeout)
 		defer ticker.Stop()
 		for ctx.Err() == nil {
 			s.enforce(ctx, ticker.C)

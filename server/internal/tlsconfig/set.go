@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/keyfile"
-	"sluice/tracing"
+	"sluice/internal/periodic"
 )
 
 const (
@@ -171,7 +171,7 @@ func (s *Set) Start() {
 	s.stop = func() { cancel(); poller.Wait() }
 	s.mu.Unlock()
 	poller.Go(func() {
-		ticker := tracing.NewTicker(pollInterval)
+		ticker := periodic.NewTicker(pollInterval)
 		defer ticker.Stop()
 		for {
 			select {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/periodic"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 )
@@ -54,7 +55,7 @@ type Window struct {
 
 // Run moves the window until done is closed.
 func (w *Window) Run(done <-chan struct{}) {
-	ticker := tracing.NewTicker(step)
+	ticker := periodic.NewTicker(step)
 	defer ticker.Stop()
 	for {
 		select {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/internal/mailboxes"
+	"sluice/internal/periodic"
 	"sluice/internal/steps"
 	"sluice/mailbox"
 	"sluice/tracing"
@@ -76,7 +77,7 @@ type sampler struct {
 
 // run takes a reading, and calls also, every second until ctx ends.
 func (s *sampler) run(ctx context.Context, also func()) {
-	tick := tracing.NewTicker(sampleEvery)
+	tick := periodic.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for {
 		s.sample()

@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/pacer"
+	"sluice/internal/periodic"
 	"sluice/internal/progress"
-	"sluice/tracing"
 )
 
 const (
@@ -86,7 +86,7 @@ func (e *evictor) run() {
 // watchCost returns the error that ends the stream.
 func (e *evictor) watchCost() error {
 	b := e.backend
-	tick := tracing.NewTicker(evictInterval)
+	tick := periodic.NewTicker(evictInterval)
 	defer tick.Stop()
 	for {
 		changed := b.change()

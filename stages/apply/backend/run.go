@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/periodic"
 	"sluice/mailbox"
-	"sluice/tracing"
 )
 
 // message is what the writer receives.
@@ -67,7 +67,7 @@ func (b *Backend) Run(ctx context.Context) error {
 
 func (b *Backend) loop(ctx context.Context) error {
 	interval := b.batchInterval.Load()
-	tick := tracing.NewTicker(time.Duration(interval))
+	tick := periodic.NewTicker(time.Duration(interval))
 	defer tick.Stop()
 	waited := 0
 	b.file.preloaded.release(0) // the index is loaded

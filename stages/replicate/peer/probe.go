@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/tracing"
+	"sluice/internal/periodic"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 //
 // Rule: contract/disk-and-peer.md section 11.8, contract/operations.md 4.3 and 6.3.
 func (p *peer) probe(ctx context.Context) {
-	every := tracing.NewTicker(probeEvery)
+	every := periodic.NewTicker(probeEvery)
 	defer every.Stop()
 	next := time.Now().Add(probeFirst)
 	for {

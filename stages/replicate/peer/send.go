@@ -14,9 +14,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/periodic"
 	"sluice/mailbox"
 	"sluice/stages/replicate/peer/dial"
-	"sluice/tracing"
 )
 
 // outlet is what one lane's goroutine remembers.
@@ -37,7 +37,7 @@ func (p *peer) serveLane(ctx context.Context, k kind) {
 	o := &outlet{p: p, kind: k}
 	defer o.requests.Wait()
 	defer close(p.drained[k])
-	beat := tracing.NewTicker(linkBeat)
+	beat := periodic.NewTicker(linkBeat)
 	defer beat.Stop()
 	l := p.lanes[k]
 	for {

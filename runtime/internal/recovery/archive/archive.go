@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/archive/store"
+	"sluice/internal/periodic"
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
@@ -139,7 +140,7 @@ func (s *Stage) Run(ctx context.Context) error {
 	if s.location != s.cfg.Location {
 		s.startMove(ctx)
 	}
-	ticker := tracing.NewTicker(tick)
+	ticker := periodic.NewTicker(tick)
 	defer ticker.Stop()
 	in, ready := s.cfg.Feed.box.Receiver(), s.cfg.Ready
 	var deadline <-chan time.Time // set once the mailbox is closed

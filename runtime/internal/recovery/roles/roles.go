@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
+	"sluice/internal/periodic"
 	"sluice/internal/reconfig"
 	"sluice/internal/sleep"
 	"sluice/mailbox"
@@ -23,7 +24,6 @@ import (
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
-	"sluice/tracing"
 )
 
 // Raft is the member's replicate stage.
@@ -83,7 +83,7 @@ func New(env worker.Env, cfg Config) *Controller {
 func (c *Controller) Run(ctx context.Context) error {
 	calls, cancel := worker.UntilStop(ctx, c.env)
 	defer cancel()
-	ticker := tracing.NewTicker(c.env.Election)
+	ticker := periodic.NewTicker(c.env.Election)
 	defer ticker.Stop()
 	for start := time.Now(); calls.Err() == nil; {
 		select {

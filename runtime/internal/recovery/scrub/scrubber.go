@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"sluice/internal/pacer"
+	"sluice/internal/periodic"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/courtesy"
-	"sluice/tracing"
 )
 
 const (
@@ -105,7 +105,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 		default: // the round times out and is repeated
 		}
 	}
-	ticker := tracing.NewTicker(tickInterval)
+	ticker := periodic.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
 		select {

@@ -11,10 +11,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"sluice/internal/periodic"
 	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
-	"sluice/tracing"
 )
 
 // RecheckHeader is the response header with which a stream announces Config.Recheck.
@@ -196,7 +196,7 @@ func (s *Senders) removeGuarded(w *Stream) {
 // sweepWatches rechecks all streams after each change of the auth table, because an idle stream sends nothing that its
 // guard would see.
 func (s *Senders) sweepWatches(ctx context.Context, swept *auth.Table) {
-	ticker := tracing.NewTicker(recheckInterval)
+	ticker := periodic.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
