@@ -149,7 +149,8 @@ func TestLatestWaitsWhileTheArchiveIsInDoubt(t *testing.T) {
 
 func TestLatestWaitsForABackupOnAnotherMachineAndRefusesAForeignOne(t *testing.T) {
 	t.Parallel()
-	all, first, second := autoMembers(t, 2, latest), t.TempDir(), t.TempDir()
+	first, second := t.TempDir(), t.TempDir() // before the members, so that they stop before these are removed
+	all := autoMembers(t, 2, latest)
 	giveFlags(all[:1], "--backup-dir="+first)
 	giveFlags(all[1:], "--backup-dir="+second, "--backup-interval=200ms", "--backup-keep=0")
 	spawnAll(t, all...)
