@@ -1,6 +1,7 @@
 package sampling
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"sync"
@@ -9,6 +10,10 @@ import (
 
 // candidateAgeMax bounds how long a request competes with later ones. Its timestamps do not last for ever.
 const candidateAgeMax = int64(2 * time.Second)
+
+// recentSpan is how much older than the newest request a recent one may be. Selections happen on ticks, so the newest
+// request of a periodic load would always come from the same phase. The span covers two ticks.
+const recentSpan = int64(200 * time.Millisecond)
 
 // Outliers selects the slowest requests at a limited rate, whatever their order of arrival. Failed and successful
 // requests take turns, so that a flood of one kind cannot hide the other. It is safe for concurrent use.
@@ -48,14 +53,14 @@ func (o *Outliers[T]) Offer(item *T, failed bool, took, now int64) (rejected *T)
 }
 
 // Select removes as many requests as the rate allows, up to room. It rejects those that have waited too long, or all
-// others if final is set. A final selection represents those others, so it includes the newest request of each kind.
+// others if final is set. A final selection represents those others, so it includes a recent request of each kind.
 // Otherwise, a lasting cause could seem to have ended.
 func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejected []*T) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if final {
 		for _, list := range o.kinds {
-			moveNewestFirst(list)
+			moveRecentFirst(list)
 		}
 	}
 	for len(selected) < room && len(o.kinds[0])+len(o.kinds[1]) > 0 && o.rate.Take(now, 1) {
@@ -77,14 +82,14 @@ func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejecte
 	return selected, rejected
 }
 
-func moveNewestFirst[T any](list []candidate[T]) {
-	newest := 0
-	for i, c := range list {
-		if c.added > list[newest].added {
-			newest = i
-		}
+// moveRecentFirst moves the recent request with the best rank to the front.
+func moveRecentFirst[T any](list []candidate[T]) {
+	if len(list) == 0 {
+		return
 	}
-	for i := newest; i > 0; i-- {
+	newest := slices.MaxFunc(list, func(a, b candidate[T]) int { return cmp.Compare(a.added, b.added) })
+	recent := slices.IndexFunc(list, func(c candidate[T]) bool { return newest.added-c.added < recentSpan })
+	for i := recent; i > 0; i-- {
 		list[i-1], list[i] = list[i], list[i-1]
 	}
 }
