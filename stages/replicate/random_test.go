@@ -12,7 +12,12 @@ import (
 
 var (
 	seedFlag   = flag.Uint64("seed", 0, "seed of the random clusters; 0 runs a few")
-	roundsFlag = flag.Int("rounds", 400, "random steps per cluster")
+	roundsFlag = flag.Int("rounds", 400, "minimum number of random steps per cluster")
+)
+
+const (
+	appliedMin = 100   // entries that each cluster must apply while the faults last
+	roundsMax  = 10000 // steps that it has for them
 )
 
 // Random clusters: messages are lost, links break, disks and state machines stall, members die and come
@@ -37,8 +42,12 @@ func TestRandomClusters(t *testing.T) {
 				s.LogBytesMax, s.CatchUpEntries = 10*entryOverhead, 100
 			}
 		})
-		for range *roundsFlag {
+		// The faults may leave no quorum for long enough to elect a leader, so they go on until enough was applied.
+		for n := 0; n < *roundsFlag || len(r.history) < appliedMin && n < roundsMax; n++ {
 			r.round()
+		}
+		if len(r.history) < appliedMin {
+			t.Errorf("only %d entries were applied under faults", len(r.history))
 		}
 		r.settle()
 		t.Logf("seed %d: %d proposed, %d applied, %d restarts, %d reads answered, %d snapshots, %d rereads, term %d",
@@ -194,9 +203,6 @@ func (r *randomRun) settle() {
 			r.t.Errorf("member %d is at %d, the leader at %d; idle %v, %d bytes to append, %d to apply",
 				m.c.set.ID, m.index, l.index, m.c.idle(), m.c.appendBytes, m.c.log.unapplied)
 		}
-	}
-	if len(r.history) < 100 {
-		r.t.Errorf("only %d entries were applied", len(r.history))
 	}
 	ids := make(map[uint64]uint64)
 	for i, e := range r.history {
