@@ -6,6 +6,8 @@ import (
 	"sort"
 	"sync"
 	"time"
+
+	"sluice/internal/periodic"
 )
 
 // candidateAgeMax bounds how long a request competes with later ones. Its timestamps do not last for ever.
@@ -13,7 +15,7 @@ const candidateAgeMax = int64(2 * time.Second)
 
 // recentSpan is how much older than the newest request a recent one may be. Selections happen on ticks, so the newest
 // request of a periodic load would always come from the same phase. The span covers two ticks.
-const recentSpan = int64(200 * time.Millisecond)
+const recentSpan = int64(2 * periodic.Step)
 
 // Outliers selects the slowest requests at a limited rate, whatever their order of arrival. Failed and successful
 // requests take turns, so that a flood of one kind cannot hide the other. It is safe for concurrent use.
@@ -53,8 +55,8 @@ func (o *Outliers[T]) Offer(item *T, failed bool, took, now int64) (rejected *T)
 }
 
 // Select removes as many requests as the rate allows, up to room. It rejects those that have waited too long, or all
-// others if final is set. A final selection represents those others, so it includes a recent request of each kind.
-// Otherwise, a lasting cause could seem to have ended.
+// others if final is set. A final selection represents those others, so it includes one of the newest waiting requests
+// of each kind. Otherwise, a lasting cause could seem to have ended.
 func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejected []*T) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -82,7 +84,7 @@ func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejecte
 	return selected, rejected
 }
 
-// moveRecentFirst moves the recent request with the best rank to the front.
+// moveRecentFirst moves the slowest recent request to the front.
 func moveRecentFirst[T any](list []candidate[T]) {
 	if len(list) == 0 {
 		return
