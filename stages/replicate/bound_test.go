@@ -84,3 +84,70 @@ func TestBoundProposalSharesItsDataWithTheLog(t *testing.T) {
 		t.Error("the proposal has a copy of its own")
 	}
 }
+
+// closeStream leaves the follower without a stream to the leader, and counts the proposals that it posts instead.
+func (c *cluster) closeStream(follower *member) (posted *int) {
+	posted = new(int)
+	follower.c.honoursTerms = func(id uint64) bool { return !c.streamless[id] }
+	c.streamless = map[uint64]bool{follower.c.standing.Leader: true}
+	c.sent = func(m *raftpb.Message) {
+		if m.GetType() == raftpb.MsgProp && m.GetTerm() == 0 {
+			*posted++
+		}
+	}
+	return posted
+}
+
+// requests counts the requests that the member has applied.
+func (m *member) requests() (n int) {
+	for _, e := range m.applied {
+		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func TestProposalIsNotPostedToALeaderThatIsSilentSinceItsStreamClosed(t *testing.T) {
+	for silence := range 9 { // ticks, up to the shortest election timeout
+		c, l, f := bindingCluster(t, nil)
+		c.tick(1)
+		posted := c.closeStream(f)
+		c.isolate(l.c.set.ID)
+		c.tick(silence)
+		f.request(c, 1)
+		c.tick(60)
+		if *posted > 0 || f.requests()+len(f.refusals) != 1 {
+			t.Errorf("after %d ticks: %d posted, %d applied, %d refused", silence, *posted, f.requests(), len(f.refusals))
+		}
+	}
+}
+
+func TestProposalsReachALiveLeaderWithoutAStream(t *testing.T) {
+	c, _, f := bindingCluster(t, nil)
+	c.tick(1)
+	posted := c.closeStream(f)
+	f.request(c, 1)
+	c.tick(streamlessTicks)
+	if *posted != 1 || f.requests() != 1 {
+		t.Fatalf("%d posted and %d applied after %d ticks", *posted, f.requests(), streamlessTicks)
+	}
+	f.request(c, 2)
+	if *posted != 2 || f.requests() != 2 {
+		t.Errorf("the next proposal has waited too: %d posted, %d applied", *posted, f.requests())
+	}
+}
+
+func TestProposalDoesNotWaitForTheStreamOfASuccessorThatNeverHadOne(t *testing.T) {
+	c, l, f := bindingCluster(t, nil)
+	c.tick(1)
+	successor := c.others(l)[1].c.set.ID
+	posted := c.closeStream(f)
+	c.streamless = map[uint64]bool{successor: true}
+	l.c.transfer(successor)
+	c.run()
+	f.request(c, 1)
+	if f.c.standing.Leader != successor || *posted != 1 || f.requests() != 1 {
+		t.Errorf("under leader %d: %d posted, %d applied", f.c.standing.Leader, *posted, f.requests())
+	}
+}

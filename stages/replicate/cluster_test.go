@@ -60,6 +60,7 @@ type cluster struct {
 	sent func(*raftpb.Message) // sees every message; may be nil
 
 	loseSnapshots bool
+	streamless    map[uint64]bool // a proposal with a term for this member returns as unsent
 }
 
 func newMember(t *testing.T, set Settings, b Boot) *member {
@@ -109,6 +110,10 @@ func (m *member) turn(c *cluster) {
 		for _, msg := range s.msgs {
 			if msg.GetTo() != s.to || msg.GetTo() == m.c.set.ID {
 				m.t.Fatalf("member %d: message to %d in the batch for %d", m.c.set.ID, msg.GetTo(), s.to)
+			}
+			if c.streamless[s.to] && msg.GetType() == raftpb.MsgProp && msg.GetTerm() != 0 {
+				m.c.unsent([]*raftpb.Message{msg})
+				continue
 			}
 			// Over the wire and back, as between two processes.
 			b, err := proto.Marshal(msg)

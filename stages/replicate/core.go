@@ -51,6 +51,7 @@ type core struct {
 	throttle     throttle
 	applyWait    applyWait
 	bound        boundProposals
+	leaderStream leaderStream
 	honoursTerms func(id uint64) bool // see Config.HonoursTerms
 	ledAt        int                  // ticks when this member last became leader
 
@@ -296,6 +297,7 @@ func (c *core) tick(now, every int64) {
 	c.wantedFor = max(c.wantedFor-1, 0)
 	c.giveUp()
 	c.expireBound()
+	c.watchLeaderStream()
 }
 
 // persisted takes persist's acknowledgement.

@@ -48,6 +48,35 @@ func (b *boundProposals) share(id uint64, e *raftpb.Entry) {
 	}
 }
 
+// streamlessTicks is the number of ticks in which a leader must be heard without a stream that honours terms, before
+// proposals go to it unbound. One is too few, because the messages of a leader that has died may still be queued.
+const streamlessTicks = 2
+
+// leaderStream keeps proposals bound after the stream to the leader has closed. That usually means that the leader has
+// died, while its address may still accept a request. The outcome of an unbound proposal would then be unknown. A bound
+// one returns as unsent, and is held for a new stream or a new leader.
+type leaderStream struct {
+	leader uint64 // the last leader that was seen to honour terms
+	heard  bool   // it has sent a message since the last tick
+	ticks  int    // left of streamlessTicks
+}
+
+func (s *leaderStream) hear(from uint64) { s.heard = s.heard || from == s.leader }
+
+func (s *leaderStream) expected(leader uint64) bool { return leader == s.leader && s.ticks > 0 }
+
+// watchLeaderStream is called once per tick.
+func (c *core) watchLeaderStream() {
+	s, leader := &c.leaderStream, c.standing.Leader
+	switch {
+	case c.honoursTerms != nil && leader != raft.None && leader != c.set.ID && c.honoursTerms(leader):
+		s.leader, s.ticks = leader, streamlessTicks
+	case s.heard && s.ticks > 0:
+		s.ticks--
+	}
+	s.heard = false
+}
+
 // canBind reports whether this member's proposal can be bound to the term of leader. Membership changes never are.
 func (c *core) canBind(entries []*raftpb.Entry, leader uint64) bool {
 	if c.honoursTerms == nil || c.single || leader == raft.None || changesConf(entries) ||
@@ -55,7 +84,8 @@ func (c *core) canBind(entries []*raftpb.Entry, leader uint64) bool {
 		return false
 	}
 	anonymous := func(e *raftpb.Entry) bool { return wire.IDOf(e.GetData()) == 0 }
-	return (leader == c.set.ID || c.honoursTerms(leader)) && !slices.ContainsFunc(entries, anonymous)
+	honoured := leader == c.set.ID || c.leaderStream.expected(leader) || c.honoursTerms(leader)
+	return honoured && !slices.ContainsFunc(entries, anonymous)
 }
 
 // stepOwn proposes entries of this member, bound to the current term if possible. The error is raft's.

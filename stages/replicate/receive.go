@@ -39,6 +39,7 @@ func (c *core) receive(m *raftpb.Message) {
 		c.heardAt[m.GetFrom()] = c.ticks
 		c.out.acked = c.trails.hear(m, c.standing.Term, c.out.acked)
 	}
+	c.leaderStream.hear(m.GetFrom())
 	c.trails.hearLeader(m, c.log.last())
 	switch m.GetType() {
 	case raftpb.MsgApp:

@@ -131,6 +131,14 @@ func releasedProgram(t *testing.T, version string) string {
 	return process.NeedReleases(t)[i]
 }
 
+func killLeader(t *testing.T, c *process.Cluster) {
+	check(t, c.Members[0].Signal(syscall.SIGSTOP))
+	time.Sleep(200 * time.Millisecond) // so that it dies with unread proposals
+	c.Members[0].Kill()
+	awaitSuccessor(t, c)
+	check(t, c.Members[0].Start(t.Context()))
+}
+
 // leaderLosses take the first member away until another one leads, and bring it back.
 var leaderLosses = map[string]func(*testing.T, *process.Cluster){
 	"paused": func(t *testing.T, c *process.Cluster) {
@@ -138,13 +146,8 @@ var leaderLosses = map[string]func(*testing.T, *process.Cluster){
 		awaitSuccessor(t, c)
 		check(t, c.Members[0].Signal(syscall.SIGCONT))
 	},
-	"killed": func(t *testing.T, c *process.Cluster) {
-		check(t, c.Members[0].Signal(syscall.SIGSTOP))
-		time.Sleep(200 * time.Millisecond) // so that it dies with unread proposals
-		c.Members[0].Kill()
-		awaitSuccessor(t, c)
-		check(t, c.Members[0].Start(t.Context()))
-	},
+	"killed":                killLeader,
+	"killed-behind-a-proxy": killLeader, // its streams close, but its address still accepts connections
 	"cut-off": func(t *testing.T, c *process.Cluster) {
 		c.Links.Isolate(c.Members[0].Name)
 		awaitSuccessor(t, c)
@@ -164,7 +167,7 @@ func TestNoWriteTakesEffectTwiceWhicheverLeaderIsLost(t *testing.T) {
 			t.Run(name+"/"+loss, func(t *testing.T) {
 				t.Parallel()
 				c := testkit.StartCluster(t, testkit.Spec{
-					Programs: []string{program, current, current}, Links: loss == "cut-off",
+					Programs: []string{program, current, current}, Links: loss == "cut-off" || loss == "killed-behind-a-proxy",
 					Flags: []string{"--raft-read-timeout=1m"}, // a slow election must not turn a pause into a disconnection
 				})
 				if c.Links != nil {
