@@ -16,8 +16,8 @@ var (
 )
 
 const (
-	appliedMin = 100   // entries that each cluster must apply while the faults last
-	roundsMax  = 10000 // steps that it has for them
+	appliedMin = 100  // entries that each cluster must apply while the faults last
+	roundsMax  = 4000 // steps that it has for them
 )
 
 // Random clusters: messages are lost, links break, disks and state machines stall, members die and come
@@ -43,12 +43,14 @@ func TestRandomClusters(t *testing.T) {
 			}
 		})
 		// The faults may leave no quorum for long enough to elect a leader, so they go on until enough was applied.
-		for n := 0; n < *roundsFlag || len(r.history) < appliedMin && n < roundsMax; n++ {
+		rounds := 0
+		for ; rounds < *roundsFlag || len(r.history) < appliedMin && rounds < roundsMax; rounds++ {
 			r.round()
 		}
 		if len(r.history) < appliedMin {
 			t.Errorf("only %d entries were applied under faults", len(r.history))
 		}
+		t.Logf("seed %d took %d steps", seed, rounds)
 		r.settle()
 		t.Logf("seed %d: %d proposed, %d applied, %d restarts, %d reads answered, %d snapshots, %d rereads, term %d",
 			seed, r.next, r.highest, r.restarts, r.answered, r.snapshots, r.c.rereads, r.c.leader().c.standing.Term)
