@@ -123,14 +123,44 @@ func TestProposalIsNotPostedToALeaderThatIsSilentSinceItsStreamClosed(t *testing
 	}
 }
 
+func TestOneLateMessageDoesNotShowThatTheLeaderLives(t *testing.T) {
+	c, l, f := bindingCluster(t, nil)
+	c.tick(2)
+	posted := c.closeStream(f)
+	c.isolate(l.c.set.ID)
+	c.tick(1)
+	f.c.receive(&raftpb.Message{
+		Type: raftpb.MsgHeartbeat.Enum(), From: new(l.c.set.ID), To: new(f.c.set.ID), Term: new(f.c.standing.Term),
+	})
+	c.tick(1)
+	f.request(c, 1)
+	if *posted > 0 {
+		t.Error("the proposal was posted")
+	}
+}
+
+func TestProposalIsNotPostedToALeaderThatIsLostBeforeTheNextTick(t *testing.T) {
+	c, l, f := bindingCluster(t, nil)
+	successor := c.others(l)[1].c.set.ID
+	l.c.transfer(successor)
+	c.run()
+	f.request(c, 1)
+	posted := c.closeStream(f)
+	c.isolate(successor)
+	f.request(c, 2)
+	if f.c.standing.Leader != successor || *posted > 0 {
+		t.Errorf("under leader %d: %d posted", f.c.standing.Leader, *posted)
+	}
+}
+
 func TestProposalsReachALiveLeaderWithoutAStream(t *testing.T) {
 	c, _, f := bindingCluster(t, nil)
 	c.tick(1)
 	posted := c.closeStream(f)
 	f.request(c, 1)
-	c.tick(streamlessTicks)
+	c.tick(3)
 	if *posted != 1 || f.requests() != 1 {
-		t.Fatalf("%d posted and %d applied after %d ticks", *posted, f.requests(), streamlessTicks)
+		t.Fatalf("%d posted and %d applied after three ticks", *posted, f.requests())
 	}
 	f.request(c, 2)
 	if *posted != 2 || f.requests() != 2 {
@@ -149,5 +179,21 @@ func TestProposalDoesNotWaitForTheStreamOfASuccessorThatNeverHadOne(t *testing.T
 	f.request(c, 1)
 	if f.c.standing.Leader != successor || *posted != 1 || f.requests() != 1 {
 		t.Errorf("under leader %d: %d posted, %d applied", f.c.standing.Leader, *posted, f.requests())
+	}
+}
+
+func TestStreamThatOpensOnlyBetweenTicksDelaysNoProposalForLong(t *testing.T) {
+	c, l, f := bindingCluster(t, nil)
+	c.tick(1)
+	posted := c.closeStream(f)
+	f.request(c, 1)
+	for n := range uint64(3) {
+		c.streamless[l.c.set.ID] = false
+		f.request(c, n+2)
+		c.streamless[l.c.set.ID] = true
+		c.tick(1)
+	}
+	if *posted != 1 || f.requests() != 4 {
+		t.Errorf("%d posted and %d applied", *posted, f.requests())
 	}
 }

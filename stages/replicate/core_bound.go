@@ -57,24 +57,38 @@ const streamlessTicks = 2
 // one returns as unsent, and is held for a new stream or a new leader.
 type leaderStream struct {
 	leader uint64 // the last leader that was seen to honour terms
-	heard  bool   // it has sent a message since the last tick
 	ticks  int    // left of streamlessTicks
+	open   bool   // no tick has found the stream closed yet
+	heard  bool   // that leader has sent a message since the last tick
 }
 
 func (s *leaderStream) hear(from uint64) { s.heard = s.heard || from == s.leader }
 
-func (s *leaderStream) expected(leader uint64) bool { return leader == s.leader && s.ticks > 0 }
+func (s *leaderStream) renew(leader uint64) {
+	*s = leaderStream{leader: leader, ticks: streamlessTicks, open: true}
+}
 
-// watchLeaderStream is called once per tick.
+// expectsStream reports whether leader, another member, has a stream that honours terms or has only just lost it.
+func (c *core) expectsStream(leader uint64) bool {
+	s, open := &c.leaderStream, c.honoursTerms(leader)
+	if open && leader != s.leader {
+		s.renew(leader)
+	}
+	return open || leader == s.leader && s.ticks > 0
+}
+
+// watchLeaderStream is called once per tick. Held proposals are tried only then, so a stream that opens briefly between
+// ticks must not extend their wait.
 func (c *core) watchLeaderStream() {
 	s, leader := &c.leaderStream, c.standing.Leader
-	switch {
-	case c.honoursTerms != nil && leader != raft.None && leader != c.set.ID && c.honoursTerms(leader):
-		s.leader, s.ticks = leader, streamlessTicks
-	case s.heard && s.ticks > 0:
+	if c.honoursTerms != nil && leader != raft.None && leader != c.set.ID && c.honoursTerms(leader) {
+		s.renew(leader)
+		return
+	}
+	if s.heard && !s.open && s.ticks > 0 {
 		s.ticks--
 	}
-	s.heard = false
+	s.open, s.heard = false, false
 }
 
 // canBind reports whether this member's proposal can be bound to the term of leader. Membership changes never are.
@@ -84,8 +98,7 @@ func (c *core) canBind(entries []*raftpb.Entry, leader uint64) bool {
 		return false
 	}
 	anonymous := func(e *raftpb.Entry) bool { return wire.IDOf(e.GetData()) == 0 }
-	honoured := leader == c.set.ID || c.leaderStream.expected(leader) || c.honoursTerms(leader)
-	return honoured && !slices.ContainsFunc(entries, anonymous)
+	return (leader == c.set.ID || c.expectsStream(leader)) && !slices.ContainsFunc(entries, anonymous)
 }
 
 // stepOwn proposes entries of this member, bound to the current term if possible. The error is raft's.

@@ -30,7 +30,7 @@
 // appends them only in that term. One that is missing when an entry of a later term is committed goes back to propose
 // as Lost. A received snapshot hides outcomes, so it makes the stage forget all bound proposals. Up to BacklogBytes of
 // them are kept, each for 30 election timeouts; further ones are sent without a term. When the stream to such a leader
-// closes, proposals wait until it reopens, another member leads, or the leader proves to be alive without it.
+// closes, proposals are tried again at each tick. They stay bound until the leader proves to be alive without it.
 //
 // # Turns
 //
