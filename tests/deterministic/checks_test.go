@@ -197,6 +197,9 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgReadIndex {
 		p.checkReadContext(m)
 	}
+	if m.GetType() == raftpb.MsgAppResp {
+		p.checkRejection(m)
+	}
 	if image := m.GetSnapshot().GetMetadata(); image != nil {
 		p.requireSynced("sent a snapshot at", position{image.GetTerm(), image.GetIndex()})
 	}
@@ -223,6 +226,17 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	if !ok || log.term < m.GetTerm() {
 		p.sim.fail("%s sent %s (term %d, index %d, commit %d) with only %+v durable",
 			p.name, m.GetType(), m.GetTerm(), m.GetIndex(), m.GetCommit(), *log)
+	}
+}
+
+// checkRejection requires that a follower never denies having an entry that it has acknowledged to the same leader.
+func (p *process) checkRejection(m *raftpb.Message) {
+	known := p.matched.term == m.GetTerm() && m.GetIndex() <= p.matched.index
+	switch {
+	case m.GetReject() && known && !*outcomesOnly:
+		p.sim.fail("%s rejected entry %d after acknowledging %+v", p.name, m.GetIndex(), p.matched)
+	case !m.GetReject() && !known:
+		p.matched = position{m.GetTerm(), m.GetIndex()}
 	}
 }
 

@@ -24,7 +24,7 @@
 //   - A committed or acknowledged entry is synced on a quorum and stays there.
 //   - A member is at most its --raft-unsynced-bytes ahead of its WAL. Its database, snapshots, backups and log cuts are
 //     never ahead of it, even while a deposed leader's entries are replaced.
-//   - Messages follow the durability rules of package replicate.
+//   - Messages follow the durability rules of package replicate. No follower rejects an entry that it has acknowledged.
 //   - A member that does not advance is sent at most three times the entries that it lacks, and once more for each
 //     MsgAppResp, silence or connection failure. Beyond that, one entry may be repeated per tick. Reads add nothing.
 //   - No read is stale, no request is applied twice, and no refused request is applied.

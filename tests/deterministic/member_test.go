@@ -50,6 +50,7 @@ type process struct {
 	stalled     [tasks]time.Duration // until when a task cannot run
 	applied     uint64
 	database    position                 // the last entry in its file
+	matched     position                 // the highest index that it has acknowledged, with the leader's term
 	unsyncedMax int64                    // --raft-unsynced-bytes
 	configured  uint64                   // the index of the membership that raft had after its last step
 	firstID     uint64                   // its request IDs and read-index contexts count from here

@@ -134,7 +134,7 @@ func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 	}, {
 		name: "entries become stable before their snapshot",
 		file: core, old: "if l.restoring() {", new: "if false {",
-		scenario: deposed, want: "panic|stopped|no progress|sent Msg",
+		scenario: deposed, want: "after acknowledging",
 	}, {
 		name: "unsynced entries are not limited",
 		file: core, old: "l.synced.bytesAfter-rest > bytesMax", new: "false",
