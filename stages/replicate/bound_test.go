@@ -153,6 +153,23 @@ func TestProposalIsNotPostedToALeaderThatIsLostBeforeTheNextTick(t *testing.T) {
 	}
 }
 
+func TestProposalIsNotPostedToALeaderThatIsLostJustAfterItsReturn(t *testing.T) {
+	c, l, f := bindingCluster(t, nil)
+	c.tick(1)
+	l.c.transfer(f.c.set.ID)
+	c.run()
+	c.tick(5)
+	f.c.transfer(l.c.set.ID)
+	c.run()
+	f.request(c, 1)
+	posted := c.closeStream(f)
+	c.isolate(l.c.set.ID)
+	f.request(c, 2)
+	if f.c.standing.Leader != l.c.set.ID || *posted > 0 {
+		t.Errorf("under leader %d: %d posted", f.c.standing.Leader, *posted)
+	}
+}
+
 func TestProposalsReachALiveLeaderWithoutAStream(t *testing.T) {
 	c, _, f := bindingCluster(t, nil)
 	c.tick(1)

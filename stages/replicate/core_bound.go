@@ -81,7 +81,11 @@ func (c *core) expectsStream(leader uint64) bool {
 // ticks must not extend their wait.
 func (c *core) watchLeaderStream() {
 	s, leader := &c.leaderStream, c.standing.Leader
-	if c.honoursTerms != nil && leader != raft.None && leader != c.set.ID && c.honoursTerms(leader) {
+	if leader == c.set.ID { // the former leader's responses must not use up its ticks
+		*s = leaderStream{}
+		return
+	}
+	if c.honoursTerms != nil && leader != raft.None && c.honoursTerms(leader) {
 		s.renew(leader)
 		return
 	}
