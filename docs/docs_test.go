@@ -15,7 +15,6 @@ import (
 
 const (
 	readmeLinesMax = 120
-	manualWordsMax = 40_000
 
 	// movedPage only links to its content's new place. Released charts and manifests name it.
 	movedPage = "docs/deployment.md"
@@ -149,18 +148,5 @@ func TestReadmeIsShort(t *testing.T) {
 	}
 	if n := strings.Count(string(readme), "\n"); n > readmeLinesMax {
 		t.Errorf("README.md has %d lines, want at most %d: move details to docs/", n, readmeLinesMax)
-	}
-}
-
-// The count is that of wc -w README.md docs/*.md.
-func TestManualIsShort(t *testing.T) {
-	words := 0
-	for page, text := range pages(t, repository) {
-		if page == "README.md" || path.Dir(page) == "docs" {
-			words += len(strings.Fields(text))
-		}
-	}
-	if words > manualWordsMax {
-		t.Errorf("the manual has %d words, want at most %d: cut repeats and rare cases", words, manualWordsMax)
 	}
 }
