@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"path/filepath"
 	"testing"
 )
@@ -24,24 +25,35 @@ func TestInterruptedForcedStartBumpsOnce(t *testing.T) {
 	}
 	m.Abandon()
 
-	for _, cfg.ForceNewCluster = range []bool{false, true, false} {
+	var first int64
+	for range 2 {
 		m = run(t, cfg)
-		if current, compacted := revisions(m); current != 1+1e9 || compacted != current || m.boot.Index == 0 {
+		current, compacted := revisions(m)
+		first = cmp.Or(first, current)
+		if current <= 1e9 || current != first || compacted != current || m.boot.Index == 0 {
 			t.Errorf("revision %d, compacted at %d; the log begins after entry %d", current, compacted, m.boot.Index)
 		}
 		stop(t, m)
 	}
 }
 
-func TestForcingASoleMemberKeepsItsRevision(t *testing.T) {
+// The directory of a sole member may be an old copy.
+func TestEachForcedStartOfASoleMemberRaisesItsRevision(t *testing.T) {
 	cfg := testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{})
 	m := run(t, cfg)
 	put(t, m, "k", "v")
 	stop(t, m)
 	cfg.ForceNewCluster = true
-	m = run(t, cfg)
-	defer stop(t, m)
-	if current, compacted := revisions(m); current != 2 || compacted > 0 {
-		t.Errorf("revision %d, compacted at %d", current, compacted)
+	previous := int64(1e9)
+	for range 3 {
+		m = run(t, cfg)
+		current, compacted := revisions(m)
+		view := m.View()
+		if current <= previous || compacted != current || view.KV.Keys() != 1 {
+			t.Errorf("revision %d after %d, compacted at %d, with %d keys", current, previous, compacted, view.KV.Keys())
+		}
+		view.Release()
+		previous = current
+		stop(t, m)
 	}
 }

@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/archive/saved"
 	"sluice/internal/condition"
 	"sluice/mailbox"
 	"sluice/runtime/internal/notice"
 	"sluice/runtime/internal/recovery/archive"
 	"sluice/runtime/internal/restorable"
+	"sluice/runtime/internal/restore"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -23,6 +26,8 @@ import (
 const replayEntriesMax = 1000
 
 // forceNewCluster changes the data directory of a member that has no stages yet. The member cannot be used afterwards.
+//
+// Even a sole voter gets a new revision, because nothing shows whether its directory is an old copy.
 func forceNewCluster(ctx context.Context, m *Member) error {
 	m.cfg.Metrics = tracing.NewMetrics(false) // the state is loaded again, and must be counted once
 	m.applyIn = newCredited(mailbox.New[apply.Message](mailbox.Config{Name: "apply", Capacity: 1}), 1)
@@ -48,7 +53,7 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 		if err := m.boot.Reconcile(table); err != nil {
 			return err
 		}
-		if err := m.boot.ForceNewCluster(table); err != nil || !m.boot.BumpPending() {
+		if err := m.boot.ForceNewCluster(table); err != nil {
 			return err
 		}
 	}
@@ -65,9 +70,11 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 		view.Release()
 		m.apply.Close()
 		notice.Post(m.log, m.cfg.snapDir(), m.boot.ClusterID, fmt.Sprintf("forced a new cluster from revision %d, and "+
-			"removed all other members. Their data directories may hold newer writes.%s",
+			"removed any other members. Their data directories may hold newer writes.%s",
 			revision, restorable.PassedOver(revision, states, unlisted)))
-		err = m.boot.BumpRevision(loops.ctx, revision, table)
+		highest, _ := saved.Latest(states) // clients may have seen its revision, even if it is not the newest
+		next := restore.NextRevision(max(revision, highest.Revision), time.Now())
+		err = m.boot.BumpRevision(loops.ctx, revision, next, table)
 	}
 	if failure := loops.err(); failure != nil {
 		err = failure

@@ -92,8 +92,8 @@ func TestCopyThatTookTheLogFirstCanBeRestored(t *testing.T) {
 
 	d.Dir += "-restored"
 	mustRun(t, d.Program, "restore", filepath.Join(backup, databaseFile), "--skip-hash-check", "--data-dir", d.Dir,
-		"--name=m1", "--initial-cluster=m1="+d.Peer, "--initial-advertise-peer-urls", d.Peer)
-	f.revision += 1_000_000_000 // a restore raises the revision
+		"--name=m1", "--initial-cluster=m1="+d.Peer, "--initial-advertise-peer-urls", d.Peer, "--bump-revision=1000")
+	f.revision += 1000
 	if got := f.start(t, d); got.verdict != intact {
 		t.Errorf("restored: %s: %s", got.verdict, got.detail)
 	}

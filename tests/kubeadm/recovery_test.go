@@ -87,9 +87,14 @@ func (r recovery) restore() {
 	for _, n := range r.nodes {
 		r.stop(n)
 		n.write("/var/lib/cluster", initialCluster(r.nodes))
+		token := "restored $(cat " + first.root + "/bump)"
+		if n == first { // the first attempt prints the bump
+			r.shell(n, "(sluice restore backup --data-dir none --name "+n.name+" --initial-cluster $(cat /var/lib/cluster) "+
+				"--initial-cluster-token restored 2>&1 || true) | grep -o -e '--bump-revision=[0-9]*' >bump")
+		}
 		r.shell(n, strings.NewReplacer(
 			"mv WAL_DIR", "#", "WAL_DIR", "/var/lib/etcd/member/wal", "DIR", "/var/lib/etcd", "NAME", n.name,
-			"FILE", first.root+"/backup", "INITIAL_CLUSTER", "$(cat /var/lib/cluster)", "TOKEN", "restored",
+			"FILE", first.root+"/backup", "INITIAL_CLUSTER", "$(cat /var/lib/cluster)", "TOKEN", token,
 		).Replace(steps))
 	}
 	for _, n := range r.nodes {

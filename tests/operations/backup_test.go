@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -66,13 +67,27 @@ func restoreCommand(t *testing.T, tool []string, backup string, d *process.Daemo
 	return exec.CommandContext(t.Context(), tool[0], args...)
 }
 
-func restoreCluster(t *testing.T, tool []string, backup string, c *process.Cluster, flags ...string) {
+var printedBump = regexp.MustCompile(`--bump-revision=\d+`)
+
+// restoreAsAdvised restores members. If the first is refused with a bump, all get that one. It returns their flags.
+func restoreAsAdvised(t *testing.T, tool []string, backup string, members []*process.Daemon, flags ...string) []string {
 	t.Helper()
-	for _, d := range c.Members {
-		if out, err := restoreCommand(t, tool, backup, d, flags...).CombinedOutput(); err != nil {
+	for i, d := range members {
+		out, err := restoreCommand(t, tool, backup, d, flags...).CombinedOutput()
+		if bump := printedBump.Find(out); err != nil && bump != nil && i == 0 && len(d.Others) > 0 {
+			flags = append(slices.Clip(flags), string(bump))
+			out, err = restoreCommand(t, tool, backup, d, flags...).CombinedOutput()
+		}
+		if err != nil {
 			t.Fatalf("%s: %v\n%s", tool, err, out)
 		}
 	}
+	return flags
+}
+
+func restoreCluster(t *testing.T, tool []string, backup string, c *process.Cluster, flags ...string) {
+	t.Helper()
+	restoreAsAdvised(t, tool, backup, c.Members, flags...)
 	check(t, c.Start(t.Context()))
 }
 
@@ -127,10 +142,11 @@ func TestRestoreEndsOldWatches(t *testing.T) {
 	member := filepath.Join(d.Dir, "member")
 	check(t, os.Rename(member, member+".old"))
 	restoreCluster(t, sluiceRestore(t), backup, c)
+	restored := currentRevision(t, client)
 	eventually(t, func(ctx context.Context) error {
 		select {
 		case r := <-watch:
-			if errors.Is(r.Err(), rpctypes.ErrCompacted) && r.CompactRevision == revision+1e9 {
+			if errors.Is(r.Err(), rpctypes.ErrCompacted) && r.CompactRevision == restored {
 				return nil
 			}
 			return fmt.Errorf("the old watch received %+v", r)
@@ -141,7 +157,7 @@ func TestRestoreEndsOldWatches(t *testing.T) {
 	if got := keysAt(t, client, 0); got != want {
 		t.Errorf("restored %s, want %s", got, want)
 	}
-	if got := putRevision(t, client, "new"); got <= revision+1e9 {
+	if got := putRevision(t, client, "new"); got != restored+1 || got <= revision+1e9 {
 		t.Errorf("the first write has revision %d", got)
 	}
 }
@@ -192,13 +208,23 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 			restoreCluster(t, c.tool, backup, restored, c.flags...)
 			at := revision // the load's leases may expire meanwhile
 			if name != "etcdutl" && name != "etcd, no bump" {
-				at += 1e9
+				at = compactedAt(t, connect(t, "root", restored.Members[0]))
 			}
 			for _, d := range restored.Members {
 				wantBackupState(t, d, want, at, lease.ID)
 			}
 		})
 	}
+}
+
+// compactedAt returns the revision at which a restored cluster has begun.
+func compactedAt(t *testing.T, c *clientv3.Client) int64 {
+	t.Helper()
+	revision := awaitValue(t, "end of the watch", c.Watch(t.Context(), "k", clientv3.WithRev(1))).CompactRevision
+	if revision <= 1e9 {
+		t.Fatalf("the history is compacted at revision %d", revision)
+	}
+	return revision
 }
 
 // wantBackupState checks the keys at a revision, a lease, and the permissions of enableAuth.

@@ -49,11 +49,10 @@ func twoBackups(t *testing.T) (first, second string) {
 
 func restoreMembers(t *testing.T, tool []string, backup string, members []*process.Daemon, flags ...string) {
 	t.Helper()
-	for _, d := range members {
-		if out, err := restoreCommand(t, tool, backup, d, append(flags, newToken)...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", tool, err, out)
-		}
+	if slices.Equal(tool, sluiceRestore(t)) { // the members are restored at different times
+		flags = append([]string{"--bump-revision=1000000000"}, flags...)
 	}
+	restoreAsAdvised(t, tool, backup, members, append(flags, newToken)...)
 }
 
 func spawnAll(t *testing.T, members ...*process.Daemon) {
@@ -396,10 +395,11 @@ func TestLaterMembersGetTheStateOfAForcedCluster(t *testing.T) {
 	c.Members = c.Members[:1]
 	survivor.Extra = append(slices.Clip(usual), forceFlag)
 	var states []string
+	var forced int64
 	for range 2 {
 		check(t, survivor.Start(t.Context()))
 		wantKeyNames(t, "k kept", survivor)
-		states = append(states, fmt.Sprint(keysAt(t, client, 0), currentRevision(t, client)))
+		states, forced = append(states, keysAt(t, client, 0)), compactedAt(t, client)
 		survivor.Kill()
 	}
 	if states[0] != states[1] {
@@ -412,7 +412,7 @@ func TestLaterMembersGetTheStateOfAForcedCluster(t *testing.T) {
 			d, err := c.Add(bounded(t), joiner, true)
 			check(t, err)
 			check(t, c.Promote(bounded(t), d))
-			if got := putRevision(t, connect(t, "", d), "z"); got <= 1e9 || got >= 2e9 {
+			if got := putRevision(t, connect(t, "", d), "z"); got <= forced || got >= forced+100 {
 				t.Errorf("%s has reached revision %d", joiner, got)
 			}
 			if got, want := keysAt(t, connect(t, "", d), 0), keysAt(t, client, 0); got != want {

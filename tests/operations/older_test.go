@@ -116,6 +116,7 @@ func wantRefusal(t *testing.T, d *process.Daemon, words ...string) string {
 
 // runPrinted runs the commands of the option that mentions phrase in a shell in dir. It runs only those of etcdctl if
 // online is set, and only the others if not.
+// dir keeps the bump that the first restore of several members has printed.
 func runPrinted(t *testing.T, report, phrase, dir string, online bool) {
 	t.Helper()
 	_, option, found := strings.Cut(report, phrase)
@@ -125,6 +126,13 @@ func runPrinted(t *testing.T, report, phrase, dir string, online bool) {
 	option, _, _ = strings.Cut(option, "\n\n")
 	for _, line := range strings.Split(option, "\n    ")[1:] {
 		if strings.HasPrefix(line, "etcdctl ") == online {
+			if strings.HasPrefix(line, "sluice restore") && strings.Contains(option, "--bump-revision") {
+				if bump := filepath.Join(dir, "bump"); errOf(os.Stat(bump)) != nil {
+					refusal, _ := tryShell(t, dir, line)
+					check(t, os.WriteFile(bump, printedBump.Find(refusal), 0o600))
+				}
+				line += " $(cat bump)"
+			}
 			runShell(t, dir, line)
 		}
 	}
@@ -132,13 +140,17 @@ func runPrinted(t *testing.T, report, phrase, dir string, online bool) {
 
 func runShell(t *testing.T, dir, line string) {
 	t.Helper()
+	if out, err := tryShell(t, dir, line); err != nil {
+		t.Fatalf("%s: %v\n%s", line, err, out)
+	}
+}
+
+func tryShell(t *testing.T, dir, line string) ([]byte, error) {
 	const functions = `sluice() { "$SLUICE" "$@"; }; etcdctl() { "$CTL" "$@"; }; `
 	cmd := exec.CommandContext(bounded(t), "sh", "-c", functions+line)
 	cmd.Dir, cmd.WaitDelay = dir, time.Second
 	cmd.Env = append(os.Environ(), "SLUICE="+testkit.Sluice(t), "CTL="+process.NeedOracle(t).Etcdctl)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", line, err, out)
-	}
+	return cmd.CombinedOutput()
 }
 
 // migrateAsPrinted follows doctor's advice for a running cluster of an old etcd, and starts Sluice on every member.

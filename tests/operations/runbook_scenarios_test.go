@@ -290,6 +290,9 @@ func restoreWholeCluster(t *testing.T, o *operator) {
 
 	putRevision(t, client, "lost")
 	c.Kill()
+	scratch := &process.Daemon{Name: first.Name, Dir: t.TempDir(), Peer: first.Peer, Others: first.Others}
+	refusal, _ := restoreCommand(t, sluiceRestore(t), given["FILE"], scratch, newToken).CombinedOutput()
+	given["TOKEN"] += " " + string(printedBump.Find(refusal))
 	clusterID := regexp.MustCompile(`new cluster [0-9a-f]+\.`).FindString(o.run(1, first, given))
 	if clusterID == "" {
 		t.Fatal("the restore has printed no cluster ID")

@@ -15,13 +15,8 @@ import (
 	"sluice/stages/apply/members"
 )
 
-const (
-	// forcedBump is added to the revision by a forced start. It exceeds the number of writes that a survivor can lack.
-	forcedBump = 1_000_000_000
-
-	// bumpRequest is the context of the last removal of a forced start. Applying a removal ignores its context.
-	bumpRequest = "bump the revision"
-)
+// bumpRequest is the context of the last removal of a forced start. Applying a removal ignores its context.
+const bumpRequest = "bump the revision"
 
 // BumpPending reports whether ForceNewCluster has requested a bump that BumpRevision has not completed. The request is
 // committed together with the removals, so a crash cannot separate them. It lapses once the log or the database
@@ -36,19 +31,19 @@ func (s *Storage) BumpPending() bool {
 		change.GetType() == raftpb.ConfChangeRemoveNode && string(change.GetContext()) == bumpRequest
 }
 
-// BumpRevision moves the revision past all that the lost members can have shown to clients, and compacts it. Watchers
+// BumpRevision raises the revision to next, which exceeds all that clients can have seen, and compacts it. Watchers
 // then get an error instead of other events under revisions that they have already seen.
 //
 // The database must have applied the whole log, which gave it this revision and the membership t. Its writer must be
 // running, with no other user. No entry records the bump, so the log is cut off behind it and new members receive the
 // database. A crash between the two steps repeats the bump before anything is served.
-func (s *Storage) BumpRevision(ctx context.Context, revision int64, t *members.Table) error {
+func (s *Storage) BumpRevision(ctx context.Context, revision, next int64, t *members.Table) error {
 	index, term := s.Backend.Durable()
 	if index != s.LastIndex() {
 		return fmt.Errorf("bump the revision: the database ends at entry %d, the log at %d", index, s.LastIndex())
 	}
 	// At a start, Sluice and etcd raise the revision to that of a scheduled compaction, and then carry it out.
-	encoded := append(binary.BigEndian.AppendUint64(nil, uint64(revision+forcedBump)), '_')
+	encoded := append(binary.BigEndian.AppendUint64(nil, uint64(next)), '_')
 	s.Backend.Writer().Put(backend.Meta, []byte("scheduledCompactRev"), binary.BigEndian.AppendUint64(encoded, 0))
 	err := s.Backend.Seal(ctx, backend.Seal{Index: index, Term: term})
 	if err == nil {
@@ -65,6 +60,6 @@ func (s *Storage) BumpRevision(ctx context.Context, revision int64, t *members.T
 		return fmt.Errorf("bump the revision: %w", err)
 	}
 	s.cfg.Logger.Info("bumped and compacted the revision, because writes may have been lost",
-		zap.Int64("previous-revision", revision), zap.Int64("revision", revision+forcedBump))
+		zap.Int64("previous-revision", revision), zap.Int64("revision", next))
 	return nil
 }

@@ -26,7 +26,7 @@ import (
 // state that the cluster really had. A sole voter keeps its whole log, because it commits entries on its own.
 //
 // etcd keeps learners and cannot recover from a surviving learner. Here learners are removed and a surviving learner
-// is promoted. If another voter is removed, writes may be lost, and BumpPending asks the caller for BumpRevision.
+// is promoted. The caller must go on with BumpRevision. If a voter is removed, BumpPending recalls that after a crash.
 //
 // Rule: contract/disk-and-peer.md section 14.1.
 func (s *Storage) ForceNewCluster(t *members.Table) error {

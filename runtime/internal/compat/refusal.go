@@ -53,7 +53,8 @@ func (d *Directory) refuseRestore(v2 v2Traces) *Refusal {
 		return d.refuse(reason, v2)
 	}
 	r := d.refusal(reason)
-	r.advise("Restore the same data again with sluice restore, on every member. This loses no write:", d.restore("")...)
+	r.advise("Restore the same data again with sluice restore, on every member. "+d.bumpAdvice()+"This loses no write:",
+		d.restore("")...)
 	return r
 }
 
@@ -74,7 +75,7 @@ func (d *Directory) refuse(reason string, v2 v2Traces) *Refusal {
 	}
 	r.advise("Start the old etcd again, stop its clients and save a snapshot with the first command. Then stop every "+
 		"member, restore that one file on each (sluice doctor prints each member's commands) and start Sluice. "+
-		loss+":",
+		d.bumpAdvice()+loss+":",
 		append([]string{"etcdctl --endpoints " + text.Quote(endpoint) + " snapshot save backup.db"},
 			d.restore("backup.db")...)...)
 	if d.clusterVersion().Less(oldest) && !v2.keys && d.membershipDiffers() == "" {
@@ -82,6 +83,14 @@ func (d *Directory) refuse(reason string, v2 v2Traces) *Refusal {
 			"Then replace them with Sluice one by one.")
 	}
 	return r
+}
+
+// bumpAdvice returns the sentence about the flag that a restore of several members needs, or "".
+func (d *Directory) bumpAdvice() string {
+	if cluster, _ := d.cluster(); len(cluster) == 1 {
+		return ""
+	}
+	return "The first sluice restore only prints a --bump-revision: add it to that command on every member. "
 }
 
 // cluster returns the committed members and this one among them. IDs stand in for unknown names, which serves a

@@ -191,7 +191,7 @@ func (s *Seeker) markContinued(p *backup.Predecessor) {
 	}()
 }
 
-// listingMax is how long a restore from a fixed source waits for the saved revisions. It then estimates them.
+// listingMax is how long a restore from a fixed source waits for the saved revisions. It then relies on the clock.
 const listingMax = 10 * time.Second
 
 // notePassedOver adds to the notice what a founder without latest does not restore, and finds the revision to exceed.
@@ -207,7 +207,7 @@ func (s *Seeker) notePassedOver(ctx context.Context, first *restore.First, sourc
 		err = nil
 	}
 	highest, _ := saved.Latest(states) // clients may have seen its revision, even if it is not the newest
-	first.Used, first.Unlisted = highest.Revision, err != nil
+	first.Used = highest.Revision
 	s.origin += restorable.PassedOver(first.Restored, states, err)
 	if other, ok := find(peers, func(a applicant) bool { return a.Source != "" && a.Source != s.Source }); ok {
 		s.origin += fmt.Sprintf(" It ignored the --initial-restore of %s, which is %s.", other.Name, other.Source)

@@ -22,25 +22,28 @@ func bump(revision int64, by uint64) (int64, error) {
 // drops its last digits, so APISIX's client would watch and compare at the wrong revision.
 const plainMax = 1e14 - 1
 
-// byClock returns a revision of at least least, which grows with the time of the restore. A second restore from one
-// source thus starts above whatever the first has reached.
+// marginMin is the least that is added to a revision which is ahead of the clock.
+const marginMin = 1_000_000_000
+
+// NextRevision returns the revision with which a cluster begins after a restore or a forced start. known is the highest
+// revision of which there is a record.
 //
-// The clock counts 100,000 a second from 2026, and stops in 2057 to stay below plainMax. A source that is near the clock,
-// because it was itself restored recently, moves a third of the way to a point that leads the clock by four months. The
-// revision then grows by 33,000 a second.
-func byClock(least int64, now time.Time) int64 {
-	c := clockFor(least, now)
-	return max(least, c.reading, least+(c.reading+c.lead-least)/c.divisor)
-}
-
-// estimateUsed stands in for the saved revisions when they cannot be listed. A restore above it exceeds seven earlier
-// ones in quick succession. It leaves a part of the lead, because later restores grow with the time only within that.
-func estimateUsed(known int64, now time.Time) int64 {
+// The result is the time, counted at 100,000 a second from 2026. It does not depend on the source, so it exceeds
+// whatever earlier clusters have reached from any source, as long as they took fewer writes than that on average. The
+// clock stops in 2057 to stay below plainMax.
+//
+// A known revision can be ahead of the clock, because a clock is or was wrong or because of an explicit bump. It then
+// moves a third of the way to a point that leads the clock by four months, so that the result still grows with the time.
+func NextRevision(known int64, now time.Time) int64 {
 	c := clockFor(known, now)
-	return max(known, c.reading+c.lead-c.lead/16)
+	if known < c.reading {
+		return c.reading
+	}
+	least := known + marginMin
+	return max(least, least+(c.reading+c.lead-least)/c.divisor)
 }
 
-// revisionClock is a time in revisions. A restore covers 1/divisor of the way to the point that leads it.
+// revisionClock is a time in revisions. A revision that is ahead covers 1/divisor of the way to reading+lead.
 type revisionClock struct{ reading, lead, divisor int64 }
 
 func clockFor(revision int64, now time.Time) revisionClock {
@@ -51,6 +54,26 @@ func clockFor(revision int64, now time.Time) revisionClock {
 	const readingMax = 98e12
 	epoch := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
 	return revisionClock{reading: min(int64(now.Sub(epoch)/(10*time.Microsecond)), readingMax), lead: 1e12, divisor: 3}
+}
+
+// firstRevision returns the first revision of a cluster of size members, which are each restored from revision source.
+func (c *Config) firstRevision(source int64, size int, earlier setAside, now time.Time) (int64, error) {
+	next := NextRevision(max(source, earlier.revision), now)
+	remedy := fmt.Sprintf("run this command on every member with --bump-revision=%d. That value comes from the clock, "+
+		"and is for this source and this attempt only", next-source)
+	switch {
+	case c.BumpByClock && size == 1:
+		return next, nil
+	case c.BumpByClock:
+		return 0, fmt.Errorf("the %d members must agree on a revision that clients have never seen: %s", size, remedy)
+	}
+	revision, err := bump(source, c.RevisionBump)
+	if err == nil && c.RevisionBump > 0 && revision <= earlier.revision {
+		return 0, fmt.Errorf("the cluster would begin at revision %d, but %s has reached revision %d, so watchers could "+
+			"miss events. If no client has seen that data, move it out of the data directory. Otherwise %s",
+			revision, earlier.path, earlier.revision, remedy)
+	}
+	return revision, err
 }
 
 // checkNewIdentity refuses member IDs of the backup's cluster. They result from reusing its token, so an empty member

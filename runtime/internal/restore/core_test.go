@@ -1,12 +1,12 @@
 package restore
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 )
-
-const defaultBump = 1_000_000_000
 
 // restoreInTurn restores twelve clusters, each of which is the source of the next and takes writes at the given rate.
 // Each source is restored twice, and the second revision must exceed what the first cluster has reached.
@@ -14,10 +14,10 @@ func restoreInTurn(t *testing.T, rng *rand.Rand, source int64, now time.Time, wr
 	t.Helper()
 	for range 12 {
 		seconds := 1 + rng.Int64N(1<<rng.IntN(24))
-		first := byClock(source+defaultBump, now)
+		first := NextRevision(source, now)
 		now = now.Add(time.Duration(seconds) * time.Second)
-		again, reached := byClock(source+defaultBump, now), first+seconds*writesPerSecond
-		if first < source+defaultBump || again <= reached || again >= limit {
+		again, reached := NextRevision(source, now), first+seconds*writesPerSecond
+		if first <= source || again <= reached || again >= limit {
 			t.Fatalf("from %d, a restore gives %d, and %d s later, at %v, %d", source, first, seconds, now, again)
 		}
 		source = reached
@@ -29,13 +29,15 @@ func newYear(year int) time.Time { return time.Date(year, time.January, 1, 0, 0,
 func TestALaterRestoreStartsAboveAnEarlierOneFromTheSameSource(t *testing.T) {
 	for seed := range uint64(1000) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		restoreInTurn(t, rng, rng.Int64N(1<<40), newYear(2027+rng.IntN(28)), 33_000, 1e14)
+		now := newYear(2027 + rng.IntN(28))
+		restoreInTurn(t, rng, rng.Int64N(1<<40), now, 33_000, 1e14)
+		restoreInTurn(t, rng, NextRevision(1, now)+rng.Int64N(5e11), now, 33_000, 1e14) // ahead of the clock
 	}
 }
 
 func TestRestoresOfAnOrdinarySourceStayAheadOfAHundredThousandWritesASecondForThirtyYears(t *testing.T) {
 	for year := 2027; year <= 2057; year++ {
-		first, later := byClock(defaultBump, newYear(year)), byClock(defaultBump, newYear(year).Add(time.Hour))
+		first, later := NextRevision(1, newYear(year)), NextRevision(1, newYear(year).Add(time.Hour))
 		if later-first < 3600*100_000 {
 			t.Errorf("in %d, an hour takes the revision from %d to %d", year, first, later)
 		}
@@ -46,8 +48,8 @@ func TestRestoredRevisionHasAtMostFourteenDigitsWhateverTheClockSays(t *testing.
 	for _, year := range []int{1, 1970, 2025, 2027, 2057, 2100, 9999} {
 		revision := int64(1)
 		for range 100 {
-			next := byClock(revision+defaultBump, newYear(year))
-			if next < revision+defaultBump || next >= 1e14 {
+			next := NextRevision(revision, newYear(year))
+			if next <= revision || next >= 1e14 {
 				t.Fatalf("in %d, a restore takes the revision from %d to %d", year, revision, next)
 			}
 			revision = next
@@ -63,27 +65,41 @@ func TestSourceWithMoreDigitsKeepsItsClock(t *testing.T) {
 	}
 }
 
-func TestRestoreWithoutAListingStartsAboveSevenEarlierOnes(t *testing.T) {
-	for _, year := range []int{2027, 2057, 2100} {
-		now, reached := newYear(year), int64(1)
-		for range 7 {
-			reached = byClock(reached+defaultBump, now)
-		}
-		got := byClock(estimateUsed(1, now)+defaultBump, now)
-		if got <= reached || got > plainMax {
-			t.Errorf("in %d, it starts at %d after %d", year, got, reached)
+func TestAnySeriesOfRestoresRaisesTheRevision(t *testing.T) {
+	for seed := range uint64(1000) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		now, sources := newYear(2027+rng.IntN(20)), []int64{1 + rng.Int64N(1<<40)}
+		for reached := sources[0]; len(sources) < 30; {
+			first := NextRevision(sources[rng.IntN(len(sources))], now)
+			if first <= reached || first > plainMax {
+				t.Fatalf("seed %d: revision %d follows %d", seed, first, reached)
+			}
+			milliseconds := 1 + rng.Int64N(1<<rng.IntN(33))
+			now, reached = now.Add(time.Duration(milliseconds)*time.Millisecond), first+milliseconds*99
+			sources = append(sources, first+rng.Int64N(reached-first+1))
 		}
 	}
 }
 
-func TestRestoresAfterAnEstimateStillGrowWithTheTime(t *testing.T) {
-	now := newYear(2027)
-	source := estimateUsed(1, now)
-	for i := range 7 {
-		first, again := byClock(source+defaultBump, now), byClock(source+defaultBump, now.Add(time.Second))
-		if again-first < 33_000 {
-			t.Fatalf("restore %d gives %d, and a second later %d", i, first, again)
+func TestPrintedBumpGivesTheRevisionOfASoleMember(t *testing.T) {
+	now := newYear(2030)
+	clock := NextRevision(1, now)
+	for _, source := range []int64{1, clock - 1, clock, clock + 1e11, now.UnixMicro() - 5} {
+		for _, earlier := range []setAside{{}, {"member.old", source + 7}, {"member.old", source + 5e12}} {
+			byClock := Config{BumpByClock: true}
+			want, err := byClock.firstRevision(source, 1, earlier, now)
+			if err != nil || want <= max(source, earlier.revision) {
+				t.Fatalf("from %d beside %v, a sole member gets %d, %v", source, earlier, want, err)
+			}
+			_, refusal := byClock.firstRevision(source, 3, earlier, now)
+			_, amount, _ := strings.Cut(fmt.Sprint(refusal), "--bump-revision=")
+			var given Config
+			if _, err := fmt.Sscanf(amount, "%d", &given.RevisionBump); err != nil {
+				t.Fatalf("no bump in %v", refusal)
+			}
+			if got, err := given.firstRevision(source, 3, earlier, now.Add(time.Hour)); got != want || err != nil {
+				t.Errorf("from %d beside %v, three members get %d, want %d: %v", source, earlier, got, want, err)
+			}
 		}
-		source = first
 	}
 }

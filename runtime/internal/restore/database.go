@@ -32,7 +32,7 @@ func (c *Config) rewrite(path string, cluster bootstrap.Founding, revision int64
 		b.Put(backend.Meta, []byte("confState"), table.ConfStateJSON())
 		b.Put(backend.Meta, []byte("consistent_index"), bigEndian(uint64(len(cluster.Members))))
 		b.Put(backend.Meta, []byte("term"), bigEndian(foundingTerm))
-		if c.RevisionBump > 0 {
+		if c.bumps() {
 			// The empty record shows the new revision to tools that read only this bucket, such as etcdutl.
 			key := binary.BigEndian.AppendUint64(append(bigEndian(uint64(revision)), '_'), 0)
 			b.Put(backend.Key, key, []byte{})

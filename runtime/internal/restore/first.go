@@ -21,7 +21,6 @@ type First struct {
 	Members      []members.Member // of the loaded data
 	Removed      []uint64         // likewise
 	Used         int64            // a revision that clients may have seen, if one is known
-	Unlisted     bool             // some saved states could not be listed, so Used may be too low
 	KeptPassword bool             // Finish has left the password of a restored root
 
 	path     string
@@ -57,12 +56,7 @@ func (f *First) Finish(p bootstrap.Place) (bootstrap.Place, error) {
 		f.source.root = &rootUser{hash: f.RootHash, reset: f.source.ResetRootPassword}
 	}
 	if f.source.BumpByClock {
-		used, now := f.Used, time.Now()
-		if f.Unlisted {
-			used = estimateUsed(max(used, f.Restored), now)
-		}
-		above, _ := bump(used, f.source.RevisionBump) // 0 for an absurd one
-		f.revision = byClock(max(f.revision, above), now)
+		f.revision = NextRevision(max(f.Restored, f.Used), time.Now())
 	}
 	table, err := f.source.rewrite(f.path, bootstrap.Founding{MemberID: p.MemberID, Members: p.Members}, f.revision)
 	if err != nil {

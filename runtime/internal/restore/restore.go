@@ -18,6 +18,7 @@ import (
 	"io"
 	"os"
 	"syscall"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -58,9 +59,11 @@ type Config struct {
 	// Progress, if not nil, is called repeatedly during each step. total is 0 for a step of unknown length.
 	Progress func(step string, done, total int64)
 
-	// These apply only to the first state of a cluster with auto.
-	BumpByClock       bool // RevisionBump is only the minimum
-	ResetRootPassword bool // a restored root gets the initial password
+	// BumpByClock derives the revision from the clock, in place of RevisionBump. Members that are restored one by one
+	// cannot agree on that, so they get an error with the RevisionBump to use.
+	BumpByClock bool
+	// ResetRootPassword gives a restored root the initial password. It applies only to a cluster with auto.
+	ResetRootPassword bool
 
 	archived replay.Result // what Run has rebuilt from Archive
 	unpacked bool          // File was compressed
@@ -112,6 +115,8 @@ func Run(ctx context.Context, cfg Config, resolver bootstrap.Resolver) (_ Result
 	}
 	return result, t.commit(os.Rename)
 }
+
+func (c *Config) bumps() bool { return c.BumpByClock || c.RevisionBump > 0 }
 
 // found derives the new cluster's IDs.
 func (c *Config) found(ctx context.Context, resolver bootstrap.Resolver) (bootstrap.Founding, error) {
@@ -228,10 +233,15 @@ func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Foundin
 	if err := checkNewIdentity(cluster.Members, facts.Members); err != nil {
 		return Result{}, err
 	}
-	revision, err := bump(facts.Revision, c.RevisionBump)
+	var earlier setAside
+	if c.bumps() {
+		earlier = c.highestSetAside(ctx)
+	}
+	revision, err := c.firstRevision(facts.Revision, len(cluster.Members), earlier, time.Now())
 	if err != nil {
 		return Result{}, err
 	}
+	c.RevisionBump = uint64(revision - facts.Revision)
 	if c.archived.History != "" {
 		cluster.ClusterID = c.archivedClusterID(cluster.ClusterID)
 	} else if cluster.ClusterID, err = c.clusterID(ctx, t.stagedDatabase(), facts.Bytes, cluster.ClusterID); err != nil {

@@ -18,10 +18,7 @@ import (
 	"sluice/server/internal/cli/archive"
 )
 
-const (
-	defaultPeerURL = "http://localhost:2380"
-	defaultBump    = 1_000_000_000
-)
+const defaultPeerURL = "http://localhost:2380"
 
 const introduction = `Usage: sluice restore FILE --data-dir DIR [flags]
        sluice restore URL --data-dir DIR [--to-revision N | --to-time TIME] [flags]
@@ -39,10 +36,12 @@ One member:
   sluice restore backup.db --data-dir /var/lib/sluice
   sluice restore s3://backups/prod --to-time 2030-01-01T12:00:00Z --data-dir /var/lib/sluice
 
-Several members, once for each with its own --name:
+Several members must agree on the new revision. Run the command on one of them without
+--bump-revision: it restores nothing, and prints the AMOUNT. Then run it on each with its own --name:
 
   sluice restore backup.db --data-dir /var/lib/sluice --name m1 --initial-cluster-token NEW_TOKEN \
-    --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380
+    --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \
+    --bump-revision AMOUNT
 
 The exit status is 0 on success, 1 if the restore failed and 2 for invalid arguments.`
 
@@ -68,8 +67,8 @@ func (o *options) flags() *pflag.FlagSet {
 		"Peer `URLs` of this member (default: those in --initial-cluster, or "+defaultPeerURL+")")
 	f.StringVar(&o.InitialClusterToken, "initial-cluster-token", "",
 		"A `token` that was never used before. Required for several members, and random for one")
-	f.Uint64Var(&o.RevisionBump, "bump-revision", defaultBump,
-		"`Amount` to add to the revision, so that clients never see it decrease. 0 keeps the revision")
+	f.Uint64Var(&o.RevisionBump, "bump-revision", 0,
+		"`Amount` to add to the revision; 0 keeps it. Required for several members (default: derived from the clock)")
 	f.BoolVar(&o.markCompacted, "mark-compacted", true,
 		"Compact at the bumped revision, which ends old watches. false implies --bump-revision=0")
 	f.Int64Var(&o.Target.Revision, "to-revision", 0, "Restore an archive up to this `revision`")
@@ -139,9 +138,7 @@ func (o *options) resolveBump(f *pflag.FlagSet) error {
 		return fmt.Errorf("--bump-revision=%d conflicts with --mark-compacted=%t: use both or neither",
 			o.RevisionBump, o.markCompacted)
 	}
-	if !o.markCompacted {
-		o.RevisionBump = 0
-	}
+	o.BumpByClock = o.markCompacted && !f.Changed("bump-revision")
 	return nil
 }
 

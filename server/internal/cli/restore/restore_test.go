@@ -11,22 +11,26 @@ import (
 func TestFlagsAndTheirDefaults(t *testing.T) {
 	const local = "default=http://localhost:2380 [http://localhost:2380]"
 	for args, want := range map[string]string{
-		"f":                                      "default.etcd " + local + " 1000000000",
+		"f":                                      "default.etcd " + local + " clock",
 		"--data-dir d f --bump-revision 7":       "d " + local + " 7",
 		"f --bump-revision=7 --mark-compacted":   "default.etcd " + local + " 7",
 		"f --bump-revision=0":                    "default.etcd " + local + " 0",
 		"f --mark-compacted=false":               "default.etcd " + local + " 0",
-		"f -w json --timeout=1s --wal-dir=w":     "default.etcd " + local + " 1000000000",
-		"f --initial-memory-map-size=1073741824": "default.etcd " + local + " 1000000000",
+		"f -w json --timeout=1s --wal-dir=w":     "default.etcd " + local + " clock",
+		"f --initial-memory-map-size=1073741824": "default.etcd " + local + " clock",
 
-		"f --name=a --initial-advertise-peer-urls=http://a:1": "a.etcd a=http://a:1 [http://a:1] 1000000000",
+		"f --name=a --initial-advertise-peer-urls=http://a:1": "a.etcd a=http://a:1 [http://a:1] clock",
 		"f --name=a --initial-cluster=a=http://[10.0.0.1]:1 --initial-advertise-peer-urls=http://[10.0.0.1]:1": "a.etcd " +
-			"a=http://10.0.0.1:1 [http://10.0.0.1:1] 1000000000",
+			"a=http://10.0.0.1:1 [http://10.0.0.1:1] clock",
 		"f --name=b --initial-cluster=b=http://b:1,a=http://a:1": "b.etcd a=http://a:1,b=http://b:1 " +
-			"[http://b:1] 1000000000",
+			"[http://b:1] clock",
 	} {
 		c, err := parse(strings.Fields(args))
-		got := fmt.Sprintf("%s %s %s %d", c.DataDir, c.InitialCluster, c.AdvertisePeerURLs, c.RevisionBump)
+		bump := fmt.Sprint(c.RevisionBump)
+		if c.BumpByClock {
+			bump = "clock"
+		}
+		got := fmt.Sprintf("%s %s %s %s", c.DataDir, c.InitialCluster, c.AdvertisePeerURLs, bump)
 		if err != nil || c.File != "f" || got != want {
 			t.Errorf("%s: got %q, %v; want %q", args, got, err, want)
 		}

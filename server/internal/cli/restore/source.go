@@ -53,7 +53,6 @@ func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreCo
 	if err = cmp.Or(err, o.resolveBump(f), o.resolveSource(f, source)); err != nil {
 		return runtime.RestoreConfig{}, fmt.Errorf("--initial-restore-flags: %w", err)
 	}
-	o.BumpByClock = o.RevisionBump > 0 && !f.Changed("bump-revision")
 	if latest {
 		o.File = ""
 	}

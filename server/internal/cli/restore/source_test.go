@@ -9,7 +9,7 @@ func TestInitialRestoreTakesTheFlagsOfTheSource(t *testing.T) {
 	const archive = "s3://bucket/prefix"
 	got, err := ParseSource(archive, " --to-revision  5\n--identity \"/my keys/a\" --archive-credentials=own\n", "url", "x")
 	a := got.Archive
-	if err != nil || got.Target.Revision != 5 || got.RevisionBump != defaultBump || a.URL != archive ||
+	if err != nil || got.Target.Revision != 5 || !got.BumpByClock || a.URL != archive ||
 		a.IdentityFile != "/my keys/a" || a.Endpoint != "url" || a.Credentials != "own" {
 		t.Errorf("got %+v, %v", got, err)
 	}
