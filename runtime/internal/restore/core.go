@@ -28,32 +28,26 @@ const marginMin = 1_000_000_000
 // NextRevision returns the revision with which a cluster begins after a restore or a forced start. known is the highest
 // revision of which there is a record.
 //
-// The result is the time, counted at 100,000 a second from 2026. It does not depend on the source, so it exceeds
-// whatever earlier clusters have reached from any source, as long as they took fewer writes than that on average. The
-// clock stops in 2057 to stay below plainMax.
+// The result is the reading of a clock that counts 100,000 a second. It does not depend on the source, so it exceeds
+// whatever earlier clusters have reached from any source, as long as they took fewer writes than that on average.
 //
 // A known revision can be ahead of the clock, because a clock is or was wrong or because of an explicit bump. It then
-// moves a third of the way to a point that leads the clock by four months, so that the result still grows with the time.
+// moves a part of the way to a point that leads the clock, so that the result still grows with the time.
 func NextRevision(known int64, now time.Time) int64 {
-	c := clockFor(known, now)
-	if known < c.reading {
-		return c.reading
-	}
 	least := known + marginMin
-	return max(least, least+(c.reading+c.lead-least)/c.divisor)
-}
-
-// revisionClock is a time in revisions. A revision that is ahead covers 1/divisor of the way to reading+lead.
-type revisionClock struct{ reading, lead, divisor int64 }
-
-func clockFor(revision int64, now time.Time) revisionClock {
-	if revision > plainMax { // as after a restore by 0.8.0, which counted microseconds
-		const readingMax = 1 << 52 // JavaScript's numbers are exact below 1 << 53
-		return revisionClock{reading: min(now.UnixMicro(), readingMax), lead: 1e11, divisor: 8}
+	towards := func(point, divisor int64) int64 { return max(least, least+(point-least)/divisor) }
+	if known > plainMax { // as after a restore by 0.8.0, which counted microseconds
+		reading := min(now.UnixMicro(), 1<<52) // JavaScript's numbers are exact below 1 << 53
+		return max(reading, towards(reading+1e11, 8))
 	}
-	const readingMax = 98e12
+	// The clock starts at the lead that 0.9.0 and 0.10.0 could take, and stops in 2057 to stay below plainMax.
+	const start, readingMax, lead = 1e12, 99e12, 5e11
 	epoch := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
-	return revisionClock{reading: min(int64(now.Sub(epoch)/(10*time.Microsecond)), readingMax), lead: 1e12, divisor: 3}
+	reading := min(start+int64(now.Sub(epoch)/(10*time.Microsecond)), readingMax)
+	if known < reading {
+		return reading
+	}
+	return towards(reading+lead, 3)
 }
 
 // firstRevision returns the first revision of a cluster of size members, which are each restored from revision source.

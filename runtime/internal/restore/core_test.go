@@ -31,7 +31,6 @@ func TestALaterRestoreStartsAboveAnEarlierOneFromTheSameSource(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		now := newYear(2027 + rng.IntN(28))
 		restoreInTurn(t, rng, rng.Int64N(1<<40), now, 33_000, 1e14)
-		restoreInTurn(t, rng, NextRevision(1, now)+rng.Int64N(5e11), now, 33_000, 1e14) // ahead of the clock
 	}
 }
 
@@ -77,6 +76,17 @@ func TestAnySeriesOfRestoresRaisesTheRevision(t *testing.T) {
 			milliseconds := 1 + rng.Int64N(1<<rng.IntN(33))
 			now, reached = now.Add(time.Duration(milliseconds)*time.Millisecond), first+milliseconds*99
 			sources = append(sources, first+rng.Int64N(reached-first+1))
+		}
+	}
+}
+
+func TestRestoresOfASourceThatIsAheadOfTheClockStillGrowWithTheTime(t *testing.T) {
+	now := newYear(2030)
+	for _, ahead := range []time.Duration{time.Minute, time.Hour, 50 * 24 * time.Hour} {
+		source := NextRevision(1, now.Add(ahead))
+		first, again := NextRevision(source, now), NextRevision(source, now.Add(time.Second))
+		if first < source+marginMin || again-first < 33_000 {
+			t.Errorf("from %d, a restore gives %d, and a second later %d", source, first, again)
 		}
 	}
 }
