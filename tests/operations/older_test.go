@@ -351,8 +351,9 @@ func TestRestoreByAnOldToolIsCarriedOverOrRefused(t *testing.T) {
 
 	three := doctorCluster(t, testkit.Sluice(t), 3)
 	restoreWith(t, etcdctl, c, three)
+	dir := t.TempDir()
 	for _, d := range three.Members {
-		runPrinted(t, wantRefusal(t, d, "restored by a tool that is too old"), "same data", t.TempDir(), false)
+		runPrinted(t, wantRefusal(t, d, "restored by a tool that is too old"), "same data", dir, false)
 	}
 	check(t, three.Start(t.Context()))
 	wantVoters(t, three)
