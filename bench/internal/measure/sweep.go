@@ -40,8 +40,6 @@ type sweepOptions struct {
 	options
 	axes   []Axis
 	rounds int
-	// defaulted means that there was no --vary.
-	defaulted bool
 	// fleetProgress shows the progress of the current run of the fleet workload.
 	fleetProgress func(line string)
 }
@@ -82,14 +80,18 @@ func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
 		o.axes = append(o.axes, axis)
 		return err
 	}
-	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice (default "+defaultAxis+")", addAxis)
+	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice, and is required with --endpoints "+
+		"(default "+defaultAxis+")", addAxis)
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of runs for each combination of values")
 	err := f.Read(args, h.Stdout)
 	if err == nil {
 		err = finish()
 	}
-	o.defaulted = len(o.axes) == 0
-	if err == nil && o.defaulted {
+	if err == nil && len(o.axes) == 0 {
+		if o.running() {
+			return nil, errors.New("a sweep changes the settings of the cluster in --endpoints: name them with --vary, " +
+				"or leave out --endpoints to use temporary members")
+		}
 		err = addAxis(defaultAxis)
 	}
 	switch {
@@ -123,10 +125,6 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 		return err
 	}
 	o.warnOfIgnoredEndpoints()
-	if o.defaulted && o.running() {
-		term.NewWriter(o.Stderr).Linef("Without --vary, the sweep tries %s. The small values slow the cluster's "+
-			"writes until it ends.", defaultAxis)
-	}
 	if o.fleet != nil {
 		o.fleet.Progress = func(line string) { o.fleetProgress(line) }
 	}

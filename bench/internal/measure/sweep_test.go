@@ -33,7 +33,7 @@ func TestSweepRefuses(t *testing.T) {
 		"-members 0", "-workload none", "-workload all", "-ops 3 -clients 4", "more",
 		"-vary batch-apply=1 -vary batch-watch=1 -vary batch-expire=1", "-vary batch-apply=1 -vary batch-apply=2",
 		"-vary mailbox=1", "-vary mailbox-persist=1,none", "-vary batch-propose=0,1", "-vary tune=name=a",
-		"-vary tune=flight-bytes=big", "-vary transport=native,http",
+		"-vary tune=flight-bytes=big", "-vary transport=native,http", "-endpoints member.invalid:1",
 	} {
 		if _, err := parse(args); err == nil {
 			t.Errorf("%q is accepted", args)
