@@ -55,6 +55,7 @@ func newClient(t adminclient.Target) (*Client, error) {
 // connect returns the client that the flags describe. If ETCDCTL_ENDPOINTS names several members, it shows them all,
 // but changes them only with --cluster. A change names the endpoints if the command line does not.
 func (o *options) connect(stderr io.Writer) (*Client, error) {
+	o.Changes = o.writes()
 	target, err := o.Target(stderr)
 	if err != nil {
 		return nil, err

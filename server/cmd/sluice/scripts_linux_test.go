@@ -42,6 +42,11 @@ var (
 	otherCluster = difference{"0.4.0", ".*", "it chose another cluster while the member was down"}
 	noIdleTime   = difference{"0.4.0", "1", "it refused a time after the last write"}
 	noDirectory  = difference{"0.4.0", "1.*", "it did not create the archive's directory"}
+
+	guessedCluster = difference{
+		"0.1.0 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0 0.10.0", `0 \+\w+:mailbox-watch=6`,
+		"it changed one of two clusters that were both named",
+	}
 )
 
 const (
@@ -88,7 +93,8 @@ var memberScripts = []script{
 var tuneScripts = []script{
 	{in: idle, run: "sluice tune -o json", want: "0"},
 	{in: idle, run: "sluice tune mailbox-watch=5", want: "0 +m1:mailbox-watch=5"},
-	{in: idle, run: "ETCDCTL_ENDPOINTS=$OTHER sluice tune mailbox-watch=6", want: "0 +m1:mailbox-watch=6"},
+	{in: idle, run: "ETCDCTL_ENDPOINTS=$OTHER sluice tune mailbox-watch=6", want: "2",
+		except: []difference{guessedCluster}},
 	{in: idle, run: "sluice tune --data-dir default.etcd --timeout 1m -o json mailbox-watch=7",
 		want: "0 +m1:mailbox-watch=7"},
 	{in: idle, since: "0.4.0", run: "sluice tune --endpoints $URL -w json mailbox-watch=8",
@@ -241,8 +247,8 @@ const results = " --ops 64 --json $TMPDIR/r >&2 && cat $TMPDIR/r"
 var benchScripts = []script{
 	{in: idle, since: "0.2.0", run: "sluice bench --endpoints $URL --workload put" + results, want: "0", long: true,
 		prints: stagesResult},
-	{in: idle, since: "0.2.0", run: "sluice bench sweep --endpoints $URL --rounds 1" + results, want: "0",
-		prints: sweepResult, except: []difference{{"0.4.0", "2", "it demanded --vary"}}},
+	{in: idle, since: "0.2.0", want: "0", prints: sweepResult,
+		run: "sluice bench sweep --endpoints $URL --rounds 1 --vary batch-apply=1" + results},
 	{in: stopped, since: "0.2.0", run: "sluice bench --endpoints $URL --dial-timeout 300ms", want: "1", long: true},
 	{in: stopped, since: "0.2.0", want: "1", long: true,
 		run: "sluice bench sweep --endpoints $URL --dial-timeout 300ms --vary batch-apply=1"},

@@ -19,7 +19,8 @@ var OutputFlag = help.Flag{Name: "write-out", Short: "w", Value: "FORMAT", Help:
 
 // OrderHelp describes how Target chooses the member.
 const OrderHelp = `The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, ./default.etcd if it
-exists (even if its member is down), ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + "."
+exists (even if its member is down), ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + `. A command that changes
+something refuses a directory that no flag names, if ETCDCTL_ENDPOINTS may lead to another cluster.`
 
 // Output is the format of a command's result.
 type Output string
@@ -64,6 +65,8 @@ type Flags struct {
 	// AllMembers is set by a command that goes on to client URLs, and so may need credentials even if it starts at an
 	// admin socket.
 	AllMembers bool
+	// Changes is set by a command that changes something, and so must not guess between two clusters.
+	Changes bool
 
 	dataDir string
 	conn    connflags.Flags

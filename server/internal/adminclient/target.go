@@ -27,7 +27,10 @@ const (
 
 	defaultDataDir    = "default.etcd"
 	endpointsVariable = "ETCDCTL_ENDPOINTS"
+	discoveryVariable = "ETCDCTL_DISCOVERY_SRV"
 )
+
+var errEmptyEndpoints = errors.New("--endpoints is empty") // probably an unset shell variable
 
 // UsageError is a mistake in the flags or variables.
 type UsageError struct{ Err error }
@@ -46,6 +49,14 @@ func ExitStatus(err error) int {
 
 // Target chooses the member and reads the TLS files. It may write notes and a password prompt to stderr.
 func (f *Flags) Target(stderr io.Writer) (Target, error) {
+	t, err := f.resolve(stderr)
+	if err == nil && f.Changes {
+		err = f.checkUnambiguous(t)
+	}
+	return t, err
+}
+
+func (f *Flags) resolve(stderr io.Writer) (Target, error) {
 	t, named, err := f.choose(stderr)
 	if err == nil {
 		err = f.secure(&t, named, stderr)
@@ -88,16 +99,18 @@ func (f *Flags) choose(stderr io.Writer) (t Target, named bool, err error) {
 		return Target{Endpoints: strings.Split(f.Endpoint, ",")}, true, nil
 	case f.conn.Given("data-dir"):
 		return Target{DataDir: f.dataDir}, true, nil
+	case f.Changes && f.conn.Given("endpoints"):
+		return t, false, errEmptyEndpoints
 	case f.getenv("ETCD_DATA_DIR") != "" || mayBeDataDir(defaultDataDir):
 		t.DataDir = cmp.Or(f.getenv("ETCD_DATA_DIR"), defaultDataDir)
-		if exported != "" {
+		if exported != "" && !f.Changes {
 			_, _ = fmt.Fprintf(stderr, "Using the member in %s, not %s. --endpoints chooses another.\n",
 				t.DataDir, endpointsVariable)
 		}
 		return t, true, nil
-	case f.conn.Given("endpoints"): // probably an unset shell variable
-		return t, false, errors.New("--endpoints is empty")
-	case f.getenv("ETCDCTL_DISCOVERY_SRV") != "":
+	case f.conn.Given("endpoints"):
+		return t, false, errEmptyEndpoints
+	case f.getenv(discoveryVariable) != "":
 		return t, false, errors.New("ETCDCTL_DISCOVERY_SRV is not supported: name the members with --endpoints")
 	case exported != "":
 		return Target{Endpoints: strings.Split(exported, ",")}, false, nil

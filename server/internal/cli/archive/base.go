@@ -30,7 +30,7 @@ const pollInterval = 500 * time.Millisecond
 
 func runBase(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
 	stderr = redact.Writer(stderr) // errors quote endpoints
-	var flags adminclient.Flags
+	flags := adminclient.Flags{Changes: true}
 	rest, err := flags.Parse(flag.NewFlagSet(Verb, flag.ContinueOnError), args, environ)
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("unexpected argument %q: base talks to a member, not to the store", rest[0])

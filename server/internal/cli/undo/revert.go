@@ -113,6 +113,7 @@ func (r *revert) parse(f *adminclient.Flags, args, environ []string) error {
 	revisionFlag(flags, "unchanged-since", &r.base)
 	flags.BoolVar(&r.apply, "apply", false, "")
 	rest, err := f.Parse(flags, args, environ)
+	f.Changes = r.apply
 	switch {
 	case len(names)+len(spans) == 0 && flags.Lookup("key").Value.String() != "" &&
 		flags.Lookup("cert").Value.String() == "" && !errors.Is(err, flag.ErrHelp):
