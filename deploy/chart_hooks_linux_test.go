@@ -94,6 +94,20 @@ func (u chartUser) returnFromTheLatestBackup() {
 	u.keeps(threeMembers, u.deploy)
 }
 
+func (u chartUser) chooseAfterTheLossOfEveryClaim() {
+	backups := u.claim("backups", "ReadWriteMany")
+	for _, from := range []string{"latest", "none"} {
+		u = u.release("store", 3, "backups: {claim: backups, interval: 1s}")
+		u.shell(u.deploy + "\nkubectl delete --ignore-not-found pod/$NAME-{0,1,2}")
+		u.put("saved-for-" + from)
+		u.await("grep -l saved-for-" + from + " " + backups + "/*.db")
+		u.loseEveryClaim()
+		u.await("kubectl logs $NAME-0 | grep 'instead of founding an empty cluster'")
+		u.shell(u.deploy + " --set restore.from=" + from + "\nkubectl delete pod/$NAME-{0,1,2}")
+		u.want(map[string]string{"latest": "saved-for-latest", "none": ""}[from])
+	}
+}
+
 func (u chartUser) foundWithReleasedImages() {
 	for _, r := range releases.All()[firstChartRelease():] {
 		u = u.release("pinned", 1, "image: {tag: "+r.Version+"}")

@@ -63,6 +63,7 @@ func TestChartReleases(t *testing.T) {
 	}
 	scenario("manifest", asHelm, current, chartUser.takeOverTheManifest)
 	scenario("subchart", asHelm, current, chartUser.restoreAnArchiveInASubchart)
+	scenario("choices", asHelm, current, chartUser.chooseAfterTheLossOfEveryClaim)
 	scenario("causes", asHelm, current, chartUser.learnWhyAnInstallationFails)
 	scenario("apart", asHelm, current, chartUser.stayApartUnderALimitRange)
 	scenario("apply", asHelm, current, chartUser.applyRenderedHooks)

@@ -107,6 +107,7 @@ settings:
 # The snapshot or archive from which a new cluster starts. It is ignored while any member has data.
 restore:
   # "latest" can stay for life: a cluster that loses every volume returns from its own archive or backups.
+  # "none" starts empty although there are backups or an archive. With "", the members wait in that case.
   from: "" # An archive's URL, or a path in the first member: below /var/lib/sluice, /var/backups/sluice or /restore.
   # The claim at /restore. A Job copies the source from it to the first member's volume, so that member's node must be
   # able to mount it. Clear this value before you delete the claim.

@@ -159,7 +159,7 @@ type Config struct {
 	SinglePort      bool               // no listen-client-http-urls were given: gRPC and HTTP share the client URLs
 	QuotaIsDefault  bool               // quota-backend-bytes was 0
 	explicitCluster bool               // initial-cluster is not the default
-	firstStateErr   error              // see checkFirstState
+	firstStateErr   error              // see checkFirstState and dropProtections
 	scalars         map[string]*scalar // the settings without a field; read-only after Parse
 }
 

@@ -13,6 +13,8 @@ import (
 	"sluice/server/internal/redact"
 )
 
+const emptyVariable = "it is empty, so the default applies"
+
 // environment maps the ETCD_ variables.
 func environment(environ []string) map[string]string {
 	env := make(map[string]string)
@@ -76,7 +78,7 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet, c *Config)
 			o.ExitCode = 1
 			return nil
 		case value == "":
-			o.unrecognized(name, "it is empty, so the default applies")
+			o.unrecognized(name, emptyVariable)
 		}
 	}
 	// The chart cannot know its image's version. Older ones refuse the state auto, but ignore this variable.

@@ -100,12 +100,14 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 	c.ConfigFile = cmp.Or(c.ConfigFile, env["ETCD_CONFIG_FILE"])
 	explicit := map[string]bool{}
 	var legacy []legacyUse
+	var beside []besideFile
 	if c.ConfigFile != "" {
 		path := c.ConfigFile
 		text, err := in.ReadFile(path)
 		if err != nil {
 			return err
 		}
+		beside = protectionsBesideFile(c, fs, env)
 		read, write := c.RaftReadTimeout, c.RaftWriteTimeout
 		*c = *Default()
 		c.ConfigFile, c.RaftReadTimeout, c.RaftWriteTimeout = path, read, write
@@ -131,7 +133,7 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		c.note(fs, settings.FromEnvironment)
 		fs.Visit(func(f *flag.Flag) { explicit[f.Name] = true })
 	}
-	c.firstStateErr = o.checkFirstState(c)
+	c.firstStateErr = errors.Join(o.checkFirstState(c), o.dropProtections(c, beside))
 	o.acceptLegacyValues(c)
 	c.ignoreInvalid()
 	if err := o.applyLegacy(c, legacy, func(c *Config) error { return in.problem(c, explicit) }); err != nil {

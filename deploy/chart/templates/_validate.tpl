@@ -82,7 +82,7 @@ restore.token uninstall the release and move its data aside first, so their clai
 */}}
 {{- $tokens := list "" (get $record "sluice/restore-token") (get $fixed "restore.token") }}
 {{- $hasData := and $claim (or $live (has ($v.restore.token | default "") $tokens)) }}
-{{- $sameSource := or (has (toString $v.restore.from) (list "latest" (get $record "sluice/restore")))
+{{- $sameSource := or (has (toString $v.restore.from) (list "latest" "none" (get $record "sluice/restore")))
   (and $v.restore.token (eq (get $fixed "restore.token") $v.restore.token)) }}
 {{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $hasData $fixed (not $live))) }}
   {{- fail (print "restore.from has no effect on a cluster's existing claims: " $move) }}

@@ -42,7 +42,7 @@ func (c *core) found(responses []response, before []members.Member) step {
 		s.detail = "Last errors: " + strings.Join(causes, "; ")
 		return s
 	}
-	if slices.ContainsFunc(all, func(a applicant) bool { return a.Backups == nil && a.LearnersMax == 0 }) {
+	if slices.ContainsFunc(all, applicant.lacksRoles) {
 		for i := range all { // release 0.7.0 knows no roles, and all must agree on the founder
 			all[i].Role = ""
 		}

@@ -17,7 +17,8 @@
 //   - If there is a cluster, it names that cluster in its record, which asks for admission. The leader calls back,
 //     and package roles removes the member's old ID and adds the new one.
 //   - If all contacts are empty, the first voter by name founds a cluster with a random ID. The responses of one round
-//     are not simultaneous, so it needs the same tickets in two rounds in a row.
+//     are not simultaneous, so it needs the same tickets in two rounds in a row. Without --initial-restore, every
+//     member must also have found its archive and its backup directory empty.
 //
 // The first state is a snapshot, which Raft sends to the others. If it is lost before any of them has it, they restart
 // and begin again.

@@ -45,7 +45,9 @@ func (s *Seeker) prepare(ctx context.Context, peers []applicant) error {
 		return cmp.Or(ctx.Err(), fmt.Errorf("--initial-restore: %s", err.Error()))
 	}
 	if began := time.Now(); !s.Latest {
-		s.notePassedOver(ctx, first, source, peers)
+		if !s.foundsEmptyUnasked() { // otherwise there is no saved state
+			s.notePassedOver(ctx, first, source, peers)
+		}
 	} else if err := s.loadLatest(ctx, first, source, peers); err != nil {
 		s.retryAt = time.Now().Add(time.Second + 2*time.Since(began)) // an attempt may download the whole archive
 		next := waits("to restore the latest state: %v", err)

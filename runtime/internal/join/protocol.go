@@ -59,7 +59,13 @@ type applicant struct {
 
 	// Release 0.8.0 lacks this. It is set once the founder has loaded the latest state.
 	Continues *backup.Predecessor `json:"continues,omitempty"`
+
+	// Release 0.10.0 lacks this. It follows the member's name, and says why its archive may not be empty.
+	ArchiveObstacle string `json:"archiveObstacle,omitempty"`
 }
+
+// lacksRoles reports whether a runs release 0.7.0, which also lists no backups.
+func (a applicant) lacksRoles() bool { return a.Backups == nil && a.LearnersMax == 0 }
 
 // backups is what a member has found in its --backup-dir.
 type backups struct {

@@ -46,6 +46,8 @@ type Options struct {
 	Source string
 	// Latest selects the newest state in the cluster's archive and backups. Restore then gives only the options.
 	Latest bool
+	// Empty allows an empty cluster although a saved state exists or may exist. Restore is then nil.
+	Empty bool
 	// IdentityFile is the archive's key file in what Restore returns. If it exists, a running member checks that it fits.
 	IdentityFile string
 	// Founded says that the cluster has existed. The member may join it, but does not found another.
@@ -108,6 +110,7 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 		for len(s.dialed) > 0 {
 			s.core.meet(members.Member{PeerURLs: <-s.dialed})
 		}
+		s.core.self.ArchiveObstacle = s.archiveObstacle(seeking)
 		request, err := json.Marshal(s.core.self)
 		if err != nil {
 			return place, err
@@ -115,6 +118,9 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 		replaces := s.core.replaces
 		responses := survey(ctx, s.Transport, s.core.contacts, request)
 		next := s.core.decide(responses)
+		if listened >= listenMin { // by then, a listing has usually ended
+			next = s.holdBack(next)
+		}
 		if next.survivor != nil {
 			next.reason += ". " + s.waysOn(seeking, *next.survivor, responses)
 		}
@@ -176,6 +182,9 @@ func (s *Seeker) begin(ctx context.Context, previous bootstrap.Place) error {
 	}
 	if !s.Latest {
 		c.self.Source = s.Source
+	}
+	if s.foundsEmptyUnasked() && s.Saved.Archive.URL != "" {
+		c.self.ArchiveObstacle = notListed
 	}
 	c.listed = len(c.contacts)
 	s.core, s.dialed = c, make(chan []string, unlistedMax)

@@ -43,7 +43,7 @@ func checkConfig(out config.Outcome, std logging.Streams) (code int) {
 		}
 		if joining.Pinned(c) {
 			problems.WriteString("warning: initial-restore: set it to latest once the cluster serves, or a total loss " +
-				"would restore this source again, without the writes since\n")
+				"would lead to the same first state, without the writes since\n")
 		}
 		for _, r := range results {
 			if r.Err == nil {

@@ -81,7 +81,7 @@ func TestUnusableFlagOfAFeatureThatAVariableEnablesIsAnError(t *testing.T) {
 	}
 }
 
-func TestMemberStartsWhateverTheVariablesOfItsOwnSettingsHold(t *testing.T) {
+func TestMemberWithDataStartsWhateverTheVariablesOfItsOwnSettingsHold(t *testing.T) {
 	slow.Test(t)
 	for _, value := range []string{"*/30", "-1", "0", "1", "7d", "4000000000000000000"} {
 		t.Run(value, func(t *testing.T) {
@@ -93,7 +93,11 @@ func TestMemberStartsWhateverTheVariablesOfItsOwnSettingsHold(t *testing.T) {
 					}
 				}
 			}
-			p := launch(t, t.TempDir(), env, "http")
+			dir := t.TempDir()
+			p := launch(t, dir, nil, "http")
+			p.await("successfully notified init daemon")
+			p.stop(syscall.SIGTERM)
+			p = launch(t, dir, env, "http")
 			p.await(ignoredMessage)
 			p.await("successfully notified init daemon")
 			p.stop(syscall.SIGTERM)

@@ -23,7 +23,11 @@ func (d *Daemon) reportConditions() {
 	if err := joining.CheckLatest(d.cfg); err != nil {
 		set.Report("latest", condition.Setting.Warn("{member} could not use its --initial-restore: %v.", err))
 	}
-	if joining.Pinned(d.cfg) {
+	if pinned := joining.Pinned(d.cfg); pinned && joining.StartsEmpty(d.cfg) {
+		set.Report("pinned", condition.Unrestorable.Warn("A total loss would not bring this cluster back: {member} still "+
+			"has --initial-restore=none, so it would found an empty one. Restart it with --initial-restore=latest, or "+
+			"without that setting."))
+	} else if pinned {
 		set.Report("pinned", condition.Unrestorable.Warn("A total loss would not bring this cluster back: {member} still "+
 			"has the --initial-restore of an earlier restore, which lacks the writes since. Restart it with "+
 			"--initial-restore=latest, and without --timeline, --to-revision or --to-time."))

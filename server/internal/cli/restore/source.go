@@ -20,9 +20,14 @@ var memberFlags = []string{
 }
 
 // IsLatest reports whether --initial-restore asks for the cluster's own newest state. A file of that name goes first.
-func IsLatest(source string) bool {
+func IsLatest(source string) bool { return isKeyword(source, "latest") }
+
+// IsNone is like IsLatest for none, which asks for an empty cluster.
+func IsNone(source string) bool { return isKeyword(source, "none") }
+
+func isKeyword(source, keyword string) bool {
 	_, err := os.Lstat(source)
-	return strings.TrimSpace(source) == "latest" && err != nil
+	return strings.TrimSpace(source) == keyword && err != nil
 }
 
 // ParseSource reads --initial-restore and --initial-restore-flags. Double quotes in flags protect spaces.

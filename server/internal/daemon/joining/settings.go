@@ -25,13 +25,17 @@ const (
 // Enabled reports whether c has --initial-cluster-state=auto.
 func Enabled(c *config.Config) bool { return c.InitialClusterState == "auto" }
 
+// StartsEmpty reports whether c asks for an empty cluster, whatever saved states there are.
+func StartsEmpty(c *config.Config) bool { return restore.IsNone(c.Text(sourceSetting)) }
+
 // Options returns the runtime's options for c.
 func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
 	o := &runtime.AutoOptions{
 		Transport: t, ClientCertificates: c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != "",
 		Founded: c.Founded,
 	}
-	if c.Text(sourceSetting) != "" {
+	o.Empty = StartsEmpty(c)
+	if c.Text(sourceSetting) != "" && !o.Empty {
 		o.Restore = func() (runtime.RestoreConfig, error) { return source(c) }
 		o.Source, o.Latest = redact.Text(c.Text(sourceSetting)), restore.IsLatest(c.Text(sourceSetting))
 		if s, err := source(c); err == nil { // CheckLatest reports the error
@@ -58,15 +62,23 @@ func source(c *config.Config) (runtime.RestoreConfig, error) {
 
 // checkPlaces returns an error if latest has nowhere to look, or would not look everywhere.
 func checkPlaces(c *config.Config) error {
-	for _, ignored := range c.Ignored {
-		if name := strings.ToLower(ignored.Source); strings.Contains(name, "archive") || strings.Contains(name, "backup") {
-			return fmt.Errorf("latest could miss the newest state, because %s is unusable", ignored.Source)
-		}
+	if source := unusablePlace(c); source != "" {
+		return fmt.Errorf("latest could miss the newest state, because %s is unusable", source)
 	}
 	if c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
 		return errors.New("latest needs --archive-url or --backup-dir")
 	}
 	return nil
+}
+
+// unusablePlace returns an ignored setting of the archive or the backups, or "".
+func unusablePlace(c *config.Config) string {
+	for _, ignored := range c.Ignored {
+		if name := strings.ToLower(ignored.Source); strings.Contains(name, "archive") || strings.Contains(name, "backup") {
+			return ignored.Source
+		}
+	}
+	return ""
 }
 
 // CheckLatest returns an error if this member could not bring the cluster back with --initial-restore=latest. It is
@@ -78,11 +90,14 @@ func CheckLatest(c *config.Config) (err error) {
 	return err
 }
 
-// Pinned reports whether the source of one restore is still set, although the cluster saves newer states.
+// Pinned reports whether none or the source of one restore is still set, although the cluster saves newer states.
 func Pinned(c *config.Config) bool {
 	from := c.Text(sourceSetting)
 	if !Enabled(c) || from == "" || restore.IsLatest(from) || c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
 		return false
+	}
+	if StartsEmpty(c) {
+		return true
 	}
 	s, err := source(c)
 	ownArchive := s.Archive.URL != "" && strings.TrimRight(from, "/") == strings.TrimRight(c.Text("archive-url"), "/")
@@ -116,11 +131,13 @@ func readPassword(c *config.Config) (string, error) {
 	return password, err
 }
 
+var errNeedsAuto = errors.New("needs --initial-cluster-state=auto")
+
 // CheckState returns an error if c has a setting of the first state that --initial-cluster-state=new would not apply.
 func CheckState(c *config.Config) error {
 	for _, name := range []string{sourceSetting, flagsSetting, passwordSetting} {
-		if c.IsNewCluster() && c.Text(name) != "" {
-			return fmt.Errorf("--%s needs --initial-cluster-state=auto", name)
+		if c.IsNewCluster() && c.Text(name) != "" && (name != sourceSetting || !StartsEmpty(c)) {
+			return fmt.Errorf("--%s %w", name, errNeedsAuto)
 		}
 	}
 	return nil
@@ -130,7 +147,15 @@ func CheckState(c *config.Config) error {
 func CheckSettings(c *config.Config) error {
 	switch {
 	case !Enabled(c):
-		return CheckState(c)
+		err := CheckState(c)
+		for _, ignored := range c.Ignored { // only a member with data may ignore these
+			if errors.Is(ignored.Err, errNeedsAuto) {
+				err = fmt.Errorf("%s %w", ignored.Source, errNeedsAuto)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("%w: set that, or remove the setting to found a cluster without it", err)
+		}
 	case c.ForceNewCluster: // it would join now, and split off at its next start
 		return errors.New("--force-new-cluster is set, but this member has no data to continue from; " +
 			"set it on one survivor only")
@@ -138,6 +163,9 @@ func CheckSettings(c *config.Config) error {
 		return errors.New("--initial-cluster-state=auto needs all members in --initial-cluster, and cannot use discovery")
 	case c.Text(flagsSetting) != "" && c.Text(sourceSetting) == "":
 		return fmt.Errorf("--%s needs --%s", flagsSetting, sourceSetting)
+	case c.Text(sourceSetting) == "" && unusablePlace(c) != "":
+		return fmt.Errorf("this member cannot look for a saved state, because %s is unusable: correct it, or allow an "+
+			"empty cluster with --initial-restore=none", unusablePlace(c))
 	}
 	return nil
 }
@@ -151,7 +179,8 @@ func CheckFiles(c *config.Config, report func(setting string, err error)) {
 		_, err := readPassword(c)
 		report(passwordSetting, err)
 	}
-	if from := c.Text(sourceSetting); from != "" && !restore.IsLatest(from) { // latest waits for its key
+	if from := c.Text(sourceSetting); from != "" && !restore.IsLatest(from) && !StartsEmpty(c) {
+		// latest is left out, because it waits for its key.
 		s, err := source(c)
 		report(sourceSetting, errors.Join(err, checkReadable(s.File), checkReadable(s.Archive.IdentityFile)))
 	}

@@ -1,0 +1,108 @@
+package config
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+
+	"sluice/runtime/settings"
+)
+
+// protections are the settings without which a member can lose or disclose data. Each has the settings that give the
+// same protection. Losing any other setting to a configuration file only causes a warning, as in etcd.
+var protections = map[string][]string{
+	"cert-file": {"auto-tls"}, "auto-tls": {"cert-file"},
+	"client-cert-auth": {"trusted-ca-file"}, "trusted-ca-file": nil,
+	"client-crl-file": nil, "client-cert-allowed-hostname": nil, "cors": nil, "host-whitelist": nil,
+
+	"peer-cert-file": {"peer-auto-tls"}, "peer-auto-tls": {"peer-cert-file"},
+	"peer-client-cert-auth": {"peer-trusted-ca-file"}, "peer-trusted-ca-file": nil,
+	"peer-crl-file": nil, "peer-cert-allowed-cn": nil, "peer-cert-allowed-hostname": nil,
+
+	"audit-log": nil, "audit-level": nil, "monitor-role": nil, "metrics-page": nil, "auth-recheck-watches": nil,
+	"trace-tls": nil, "trace-trusted-ca-file": nil,
+
+	"initial-cluster-state": nil, "backup-dir": nil, "backup-keep": nil,
+	"archive-url": nil, "archive-endpoint": nil, "archive-recipient": nil, "archive-sse": nil, "archive-keep": nil,
+}
+
+// encryptions are the protections whose misspelled variable or key counts too, because a leak cannot be corrected later.
+var encryptions = []string{"archive-recipient", "archive-sse"}
+
+// besideFile is a protection that a flag or variable asks for, although there is a configuration file.
+type besideFile struct {
+	spec          settings.Spec
+	source, value string
+}
+
+// protectionsBesideFile returns the protections in the variables and in the flags, which fs has parsed into c.
+func protectionsBesideFile(c *Config, fs *flag.FlagSet, env map[string]string) (list []besideFile) {
+	flags := map[string]bool{}
+	fs.Visit(func(f *flag.Flag) { flags[f.Name] = true })
+	defaults, variables := Default(), Default()
+	for s := range settings.All() {
+		if _, protects := protections[s.Name]; !protects {
+			continue
+		}
+		from, source := c, "--"+s.Name
+		if !flags[s.Name] {
+			from, source = variables, EnvName(s.Name)
+			if env[source] == "" || variables.flagValue(s).Set(env[source]) != nil {
+				continue
+			}
+		}
+		value := from.Text(s.Name)
+		if value != defaults.Text(s.Name) && isProtective(s.Name, value) {
+			list = append(list, besideFile{spec: s, source: source, value: value})
+		}
+	}
+	return list
+}
+
+// isProtective tells the values of a protection that protect from those that do not.
+func isProtective(name, value string) bool {
+	switch name {
+	case "initial-cluster-state":
+		return value == "auto"
+	case "metrics-page":
+		return value == "false"
+	case "archive-recipient":
+		return value != "" && value != "none"
+	case "cors", "host-whitelist":
+		return value != "" && value != "*"
+	}
+	return value != "" && value != "false"
+}
+
+// dropProtections handles the protections that were asked for but are not in effect, like unusable values. A file's own
+// value stands, unless it only turns the setting off, as etcd's sample file does. The result is the error for a member
+// without data.
+func (o *Outcome) dropProtections(c *Config, list []besideFile) error {
+	var problems []error
+	drop := func(s settings.Spec, source string, err error) {
+		c.ignore(s, settings.FromFlag, err)
+		c.Ignored[len(c.Ignored)-1].Source = source
+		problems = append(problems, fmt.Errorf("a member without data does not start while %s is ignored: %w", source, err))
+	}
+	for _, p := range list {
+		name := p.spec.Name
+		inFile := c.Text(name) == p.value || c.given(name) && c.enabled(name)
+		if !inFile && !slices.ContainsFunc(protections[name], c.enabled) && c.usesFeatureOf(p.spec) {
+			drop(p.spec, p.source, fmt.Errorf("%s, or remove %s", ignoredWithFile(name), p.source))
+		}
+	}
+	for _, complaint := range o.complaints() {
+		for _, name := range encryptions {
+			s := settings.MustLookup(name)
+			if complaint.misspells(name) && !c.given(name) && c.usesFeatureOf(s) {
+				drop(s, complaint.source, fmt.Errorf("correct or remove it: %s", complaint.reason))
+			}
+		}
+	}
+	return errors.Join(problems...)
+}
+
+func (c *Config) usesFeatureOf(s settings.Spec) bool {
+	return s.Requires == "" || c.enabled(s.Requires)
+}
