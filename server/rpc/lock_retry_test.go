@@ -115,38 +115,19 @@ func TestCancelledCallWithoutALeaseRemovesItsKeyEvenIfItIsFirst(t *testing.T) {
 	}
 }
 
-func TestCandidateKeepsItsKeyIfItCancelsTheUpdateOfItsValue(t *testing.T) {
-	for want, lease := range map[string]int64{"m/1": 1, "m/1 m/2": 2} {
+// An earlier call may have returned the first key as held. Any other key leaves with the last call that used it.
+func TestCancelledRepetitionLeavesOnlyTheFirstKey(t *testing.T) {
+	for name, call := range queueCalls {
 		q := newQueueTest(t, 1, 2)
 		store := localStore{q.Server}
-		q.succeed("leader", campaignDirectly(q.ctx, store, 1, "one"))
-		if lease != 1 {
-			q.begin("m/2", func(ctx context.Context) error { return q.campaign(ctx, "m", lease, "one") })
+		q.succeed("holder", call(q.ctx, store, 1, "one"))
+		q.put("m/2", 2) // as a killed member leaves it
+		for _, lease := range []int64{1, 2} {
+			q.cancelAfterMark(call, lease)
 		}
-		ctx, cancel := context.WithCancel(q.ctx)
-		beforeProposals(q, func() {}, cancel) // while the new value is being proclaimed
-		q.mustBe("again", campaignDirectly(ctx, store, lease, "two"), status.FromContextError(context.Canceled).Err())
-		cancel()
-		if keys := q.keys(); keys != want {
-			t.Errorf("the keys are %q, want %q", keys, want)
+		if keys := q.keys(); keys != "m/1" {
+			t.Errorf("%s: the keys are %q, want the holder's m/1", name, keys)
 		}
-	}
-}
-
-// The resignation can wait for a leader while the client retries on another member.
-func TestCancellationEndsTheResignationAfterAFailedUpdate(t *testing.T) {
-	q := newQueueTest(t, 1)
-	store := localStore{q.Server}
-	q.succeed("leader", campaignDirectly(q.ctx, store, 1, "one"))
-	ctx, cancel := context.WithCancel(q.ctx)
-	defer cancel()
-	beforeProposals(q, func() {}, func() { q.m.refuse.Store(&propose.ErrTimeout) }, func() {
-		q.m.refuse.Store(nil)
-		cancel()
-	})
-	q.mustBe("again", campaignDirectly(ctx, store, 1, "two"), status.FromContextError(context.Canceled).Err())
-	if keys := q.keys(); keys != "m/1" {
-		t.Errorf("the keys are %q, want the leader's m/1", keys)
 	}
 }
 
@@ -162,25 +143,19 @@ func TestCallThatIsAlreadyCancelledCreatesNoKey(t *testing.T) {
 	}
 }
 
-// A member that cannot read may not be able to write either. Its deletion could then commit after a retry has won.
-func TestFailedCampaignKeepsItsKeyOnlyIfTheMemberLags(t *testing.T) {
-	for name, c := range map[string]struct {
-		failure error
-		lease   int64
-		want    string
-	}{
-		"timeout":               {propose.ErrTimeout, 2, "m/1 m/2"},
-		"new leader":            {propose.ErrLeaderChanged, 2, "m/1 m/2"},
-		"overload":              {propose.ErrTooManyRequests, 2, "m/1"},
-		"timeout without lease": {propose.ErrTimeout, 0, "m/1"},
-	} {
-		q := newQueueTest(t, 1, 2)
-		store := localStore{q.Server}
-		q.succeed("leader", campaignDirectly(q.ctx, store, 1, ""))
-		q.m.reading.Store(new(func() error { return c.failure }))
-		err := campaignDirectly(q.ctx, store, c.lease, "")
-		if keys := q.keys(); err == nil || keys != c.want {
-			t.Errorf("%s: the error is %v, and the keys are %q, want %q", name, err, keys, c.want)
+func TestCallWhoseWaitFailsRemovesItsKey(t *testing.T) {
+	for name, call := range queueCalls {
+		for _, failure := range []error{propose.ErrTimeout, propose.ErrLeaderChanged, propose.ErrTooManyRequests} {
+			for _, lease := range []int64{0, 2} {
+				q := newQueueTest(t, 1, 2)
+				store := localStore{q.Server}
+				q.succeed("holder", call(q.ctx, store, 1, ""))
+				q.m.reading.Store(new(func() error { return failure }))
+				err := call(q.ctx, store, lease, "")
+				if keys := q.keys(); err == nil || keys != "m/1" {
+					t.Errorf("%s with lease %d, %v: the error is %v, and the keys are %q", name, lease, failure, err, keys)
+				}
+			}
 		}
 	}
 }

@@ -224,7 +224,7 @@ func TestCancelledWaits(t *testing.T) {
 	}
 }
 
-// A call that is cancelled just as its key is created removes the key, unless it is first in the queue.
+// A call that is cancelled just as its key is created removes the key, but not that of an earlier call.
 func TestCancelledEarly(t *testing.T) {
 	q := newQueueTest(t, 1, 2)
 	early := func(want string, lease int64) {
@@ -236,8 +236,7 @@ func TestCancelledEarly(t *testing.T) {
 			}
 		}
 	}
-	early("m/2", 2)
-	q.unlocked("m/2")
+	early("", 2)
 	q.succeed("lock", q.acquire(q.ctx, "m", 1))
 	early("m/1", 2)
 	early("m/1", 1)
@@ -276,7 +275,7 @@ func TestCancelledWaitWithoutToken(t *testing.T) {
 	}
 }
 
-// A wait ends if its reads time out. As in etcd, Lock then removes its key and Campaign keeps it.
+// A wait ends if its reads time out. The call then removes its key.
 func TestFailedWaits(t *testing.T) {
 	q := newQueueTest(t, 1, 2, 3)
 	q.succeed("first", q.acquire(q.ctx, "m", 1))
@@ -284,10 +283,11 @@ func TestFailedWaits(t *testing.T) {
 	_, campaign := q.begin("m/3", func(ctx context.Context) error { return q.campaign(ctx, "m", 3, "") })
 	refuse := func() error { return propose.ErrTimeout }
 	q.m.reading.Store(&refuse)
-	q.unlocked("m/1")
+	_, err := q.kv.DeleteRange(q.ctx, &pb.DeleteRangeRequest{Key: []byte("m/1")})
+	q.succeed("delete", err)
 	q.mustBe("lock", <-lock, unknown("etcdserver: request timed out"))
 	q.mustBe("campaign", <-campaign, unknown("etcdserver: request timed out"))
-	if left := q.keys(); left != "m/3" {
+	if left := q.keys(); left != "" {
 		t.Errorf("keys: %q", left)
 	}
 }
@@ -323,8 +323,8 @@ func TestLockOvertakenByCompaction(t *testing.T) {
 	q.succeed("second", <-ended)
 }
 
-// A second call of a candidate changes its value. If that fails the place is given up, the leader's too: nobody
-// leads who was told of an error.
+// A second call of a candidate changes its value. If that fails, the leader still leads: its first call has
+// said so.
 func TestCampaignAgain(t *testing.T) {
 	q := newQueueTest(t, 1, 2)
 	q.succeed("first", q.campaign(q.ctx, "e", 1, "one"))
@@ -340,6 +340,11 @@ func TestCampaignAgain(t *testing.T) {
 	q.m.proposing.Store(&hook)
 	q.mustBe("new value", q.campaign(q.ctx, "e", 1, "uno"), unknown("etcdserver: request timed out"))
 	q.m.proposing.Store(nil)
+	q.m.refuse.Store(nil)
+	if left := q.keys(); left != "e/1 e/2" {
+		t.Errorf("keys: %q", left)
+	}
+	q.unlocked("e/1")
 	q.succeed("candidate", <-waits)
 	q.succeed("candidate, again", <-again)
 	r, err := q.election.Leader(q.ctx, &electionpb.LeaderRequest{Name: []byte("e")})

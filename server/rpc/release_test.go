@@ -32,21 +32,13 @@ func TestOverloadedMemberRemovesCancelledWaiters(t *testing.T) {
 	}
 }
 
-// A caller that tries again, on any member, takes over its old key. A late removal would take the lock from it.
-func TestRemovalOfCancelledWaiterIsNotRetried(t *testing.T) {
+func TestRemovalOfCancelledWaiterIsRetried(t *testing.T) {
 	q := newQueueTest(t, 1, 2)
 	q.succeed("lock", q.acquire(q.ctx, "m", 1))
-	proposals := 0
-	hook := func() {
-		proposals++
-		if proposals == 2 { // the removal of the waiter's key
-			q.m.systemRefusals.Store(1)
-		}
-	}
-	q.m.proposing.Store(&hook)
+	q.m.systemRefusals.Store(2)
 	q.cancelEarly(lockDirectly, 2)
-	if keys := q.keys(); proposals != 2 || keys != "m/1 m/2" {
-		t.Errorf("%d proposals left the keys %q", proposals, keys)
+	if keys := q.keys(); keys != "m/1" {
+		t.Errorf("the keys are %q, want the holder's m/1", keys)
 	}
 }
 

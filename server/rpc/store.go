@@ -14,7 +14,6 @@ import (
 	"sluice/server/internal/drain"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/internal/concurrency"
-	"sluice/server/rpc/internal/release"
 	"sluice/server/rpc/internal/watchsend"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
@@ -49,13 +48,17 @@ func (s localStore) GrantLease(ctx context.Context, ttlSeconds int64) (int64, er
 
 func (s localStore) RootTxn(ctx context.Context, r *wire.TxnRequest) error {
 	ctx, step := calltrace.Step(ctx, &call{kind: callTxn, txn: *r})
-	root := s.authTable().Root()
-	req := &wire.Request{Username: root.User, AuthRevision: root.Revision, Txn: r, Trip: calltrace.TripOf(ctx)}
-	// Propose at once and never again: a later attempt could delete a key that its owner has taken over meanwhile.
-	res, err := s.m.Propose(propose.Queued(ctx), req, propose.System)
-	err = cmp.Or(err, res.Err)
-	s.end(step, err, 0)
-	return err
+	for {
+		root := s.authTable().Root()
+		req := &wire.Request{Username: root.User, AuthRevision: root.Revision, Txn: r, Trip: calltrace.TripOf(ctx)}
+		res, err := s.m.Propose(propose.Queued(ctx), req, propose.System)
+		if err == nil && res.Err != nil && s.authTable().Root() != root { // it raced with a change of users or roles
+			continue
+		}
+		err = cmp.Or(err, res.Err)
+		s.end(step, err, 0)
+		return err
+	}
 }
 
 func (s localStore) Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error) {
@@ -86,19 +89,61 @@ func (s localStore) end(step *calltrace.Call, err error, bytes int) {
 	step.End(err, bytes)
 }
 
-func (s localStore) Release(
-	ctx context.Context, r *wire.Request, key []byte, held release.Probe,
-) (_ *pb.ResponseHeader, err error) {
-	if r.Txn != nil {
-		err = checkTxn(r.Txn, s.cfg.TxnOpsMax)
-	} else {
-		err = checkDelete(r.DeleteRange)
+// Stat reads only the index, so it needs no share of the read budget.
+func (s localStore) Stat(ctx context.Context, key []byte) (concurrency.KeyState, error) {
+	if err := checkDelete(&wire.DeleteRangeRequest{Key: key}); err != nil {
+		return concurrency.KeyState{}, err
+	}
+	err := s.m.Barrier(ctx, nil)
+	for errors.Is(err, propose.ErrLeaderChanged) {
+		err = s.m.Barrier(ctx, nil)
 	}
 	if err != nil {
-		return nil, err
+		return concurrency.KeyState{}, err
 	}
-	res, err := s.proposeRelease(ctx, r, "key "+string(key), held)
-	return s.messageHeader(res.Revision), err
+	leased := wire.Compare{
+		Key: key, Result: int32(pb.Compare_NOT_EQUAL), Target: int32(pb.Compare_LEASE), Operand: wire.OperandLease,
+	}
+	get := []wire.RequestOp{{Range: &wire.RangeRequest{Key: key, KeysOnly: true}}}
+	v := s.m.View()
+	body, err := v.KV.Txn(&wire.TxnRequest{Compare: []wire.Compare{leased}, Success: get, Failure: get})
+	v.Release()
+	r := new(pb.TxnResponse)
+	if err = cmp.Or(err, proto.Unmarshal(body, r)); err != nil {
+		return concurrency.KeyState{}, err
+	}
+	state := concurrency.KeyState{Leased: r.Succeeded}
+	if kvs := r.Responses[0].GetResponseRange().GetKvs(); len(kvs) > 0 {
+		state.CreateRevision, state.ModRevision = kvs[0].CreateRevision, kvs[0].ModRevision
+	}
+	return state, nil
+}
+
+func (s localStore) Release(ctx context.Context, r concurrency.Removal) (*pb.TxnResponse, error) {
+	resp := new(pb.TxnResponse)
+	who, err := s.identity(ctx)
+	if err != nil {
+		return resp, err
+	}
+	table := s.authTable()
+	mayWrite, mayRead := table.CheckPut(who, r.Key) == nil, table.CheckRange(who, r.Key, nil) == nil
+	if r.WriteOnly && mayWrite && !mayRead {
+		// The compare needs the permission to read. The auth revision stays, so apply refuses the request if the
+		// user's permissions change first.
+		who.User, mayRead = table.Root().User, true
+	}
+	req := &wire.Request{Username: who.User, AuthRevision: who.Revision, Txn: r.Txn}
+	held := func(bool) bool { return r.Held && mayWrite && mayRead }
+	var res wire.Result
+	err = s.releases.Do(ctx, "key "+string(r.Key), held, func(lane propose.Lane) (err error) {
+		res, err = s.submit(ctx, req, lane)
+		return err
+	})
+	if err == nil {
+		err = proto.Unmarshal(res.Body, resp)
+	}
+	resp.Header = s.messageHeader(res.Revision)
+	return resp, err
 }
 
 // decoded unmarshals a response and frees its buffers.

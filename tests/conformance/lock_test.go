@@ -309,7 +309,6 @@ func (s *lockSide) plainJSON(text []byte) string {
 func (s *lockSide) locks() {
 	s.grant(0xa, 0xb, 0xc, 0xd, 0xabc, -7)
 	s.doLock("m", 0xa)
-	s.doLock("m", 0xa)
 	s.doLock("", 0xa)
 	s.doLock("m/x", 0xb)
 	s.unlock("m/x/b")
@@ -343,10 +342,7 @@ func (s *lockSide) locks() {
 		s.t.Fatal(err)
 	}
 	last.end()
-	if _, err := s.c.Put(s.ctx, "odd/abc", "put by hand"); err != nil {
-		s.t.Fatal(err)
-	}
-	s.doLock("odd", 0xabc)
+	s.doLock("long", 0xabc)
 	s.state()
 }
 
@@ -356,10 +352,9 @@ func (s *lockSide) elections() {
 	s.leader("e")
 	empty := s.observe(s.ctx, "e")
 	s.campaign("e", 0x1a, "one")
-	s.campaign("e", 0x1a, "one")
 	empty.next()
 	first := s.key("e", 0x1a)
-	s.campaign("e", 0x1a, "uno")
+	s.proclaim(first, "uno")
 	empty.next()
 	late := s.observe(s.ctx, "e")
 	late.next()
@@ -458,7 +453,7 @@ func (s *lockSide) unleased() {
 func (s *lockSide) gateway() {
 	s.grant(0x4a, 0x4b)
 	s.post("/v3/lock/lock", `{"name":"bQ==","lease":"74"}`)
-	s.post("/v3/lock/lock", `{"name":"bQ==","lease":74}`)
+	s.post("/v3/lock/lock", `{"name":"bg==","lease":74}`)
 	s.post("/v3/lock/lock", `{"name":"bQ==","lease":9999}`)
 	s.post("/v3/lock/lock", `{"name":"$$"}`)
 	s.post("/v3/lock/lock", `{"nam`)
@@ -613,5 +608,40 @@ func TestLockAndElection(t *testing.T) {
 				t.Errorf("more than the reference says: %q", got.transcript[len(want.transcript):])
 			}
 		})
+	}
+}
+
+// repeats makes calls whose key exists already.
+func (s *lockSide) repeats() {
+	s.grant(0xa)
+	for _, key := range []string{"m/a", "same/a", "new/a"} {
+		succeeds(s.t)(s.c.Put(s.ctx, key, "one", clientv3.WithLease(0xa)))
+	}
+	succeeds(s.t)(s.c.Put(s.ctx, "odd/abc", "without a lease"))
+	s.doLock("m", 0xa)
+	s.doLock("odd", 0xabc)
+	s.campaign("same", 0xa, "one")
+	s.campaign("new", 0xa, "two")
+	s.state()
+}
+
+// A repeated call gets etcd's key, create revision, value and lease. Unlike in etcd, it always raises the mod revision.
+func TestRepeatedLockOrCampaignChangesOnlyTheModRevision(t *testing.T) {
+	t.Parallel()
+	want, got := newLockSide(t, etcd(t)), newLockSide(t, sluice(t))
+	raised := regexp.MustCompile(`(revision|modified)[": ]+\d+`)
+	transcript := func(s *lockSide) string {
+		s.repeats()
+		return raised.ReplaceAllString(strings.Join(s.transcript, "\n"), "$1")
+	}
+	if want, got := transcript(want), transcript(got); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	all, err := got.c.Get(got.ctx, "", clientv3.WithPrefix())
+	succeeds(t)(all, err)
+	for _, kv := range all.Kvs {
+		if kv.Version != 2 {
+			t.Errorf("%s has version %d, want 2", kv.Key, kv.Version)
+		}
 	}
 }

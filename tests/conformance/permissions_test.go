@@ -2,8 +2,6 @@ package conformance
 
 import (
 	"context"
-	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -199,9 +197,8 @@ func TestWatchEndsWithItsPermission(t *testing.T) {
 	root.put(t, "kept", "forbidden")
 	root.put(t, "a/election/1", "forbidden")
 	hers.expectDenied(kept)
-	if r, err := leaders.Recv(); !errors.Is(err, io.EOF) {
-		t.Errorf("the observer got %v, %v", r, err)
-	}
+	_, err := leaders.Recv()
+	refused(t, "observer", err, codes.Unknown, "etcdserver: permission denied")
 }
 
 func TestWatchWithoutUserEndsWhenAuthIsEnabled(t *testing.T) {

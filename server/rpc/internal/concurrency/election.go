@@ -1,7 +1,6 @@
 package concurrency
 
 import (
-	"bytes"
 	"context"
 	"errors"
 
@@ -38,50 +37,14 @@ func NewElectionServer(store Store, logger *zap.Logger) electionpb.ElectionServe
 func (s *electionServer) Campaign(
 	ctx context.Context, r *electionpb.CampaignRequest,
 ) (*electionpb.CampaignResponse, error) {
-	admitted, p, err := s.enqueue(ctx, r.Name, r.Lease, r.Value)
+	p, err := s.acquire(ctx, claim{name: r.Name, lease: r.Lease, value: r.Value, lost: errNotLeader})
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	if !p.created && !bytes.Equal(p.value, r.Value) {
-		if _, err := s.proclaim(admitted, p.key, p.revision, p.lease, r.Value); err != nil {
-			if ctx.Err() == nil { // as in etcd, a cancellation leaves the key to the earlier call that created it
-				s.cleanUp(ctx, p, p.removal())
-			}
-			return nil, s.status(ctx, err)
-		}
-	}
-	if err := s.lead(admitted, p); err != nil {
-		// A lagging member keeps the key, as etcd does. Its deletion could commit after a retry has won.
-		if r.Lease == 0 || ctx.Err() != nil || !lagging(err) {
-			s.dequeue(ctx, p)
-		}
-		return nil, s.status(ctx, err)
-	}
 	return &electionpb.CampaignResponse{
-		Header: p.header,
+		Header: p.enqueued,
 		Leader: &electionpb.LeaderKey{Name: r.Name, Key: p.key, Rev: p.revision, Lease: p.lease},
 	}, nil
-}
-
-// lagging reports whether a read failed because the member could not reach a leader or catch up with it.
-func lagging(err error) bool {
-	return errors.Is(err, propose.ErrTimeout) || errors.Is(err, propose.ErrLeaderChanged)
-}
-
-// lead waits until the entry is first. A candidate whose key was deleted meanwhile gets errNotLeader. etcd omits that
-// check and reports it as the leader.
-func (s *electionServer) lead(ctx context.Context, p *entry) error {
-	if p.first {
-		return nil
-	}
-	if err := s.await(ctx, p); err != nil {
-		return err
-	}
-	_, own, err := s.lookup(ctx, p)
-	if err == nil && own == nil {
-		err = errNotLeader
-	}
-	return err
 }
 
 // Proclaim updates the value of a leader or of a waiting candidate.
@@ -95,24 +58,17 @@ func (s *electionServer) Proclaim(
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	header, err := s.proclaim(ctx, r.Leader.Key, r.Leader.Rev, lease, r.Value)
+	put, err := s.store.Txn(ctx, &wire.TxnRequest{
+		Compare: createdAt(r.Leader.Key, r.Leader.Rev),
+		Success: []wire.RequestOp{{Put: &wire.PutRequest{Key: r.Leader.Key, Value: r.Value, Lease: lease}}},
+	})
+	if err == nil && !put.Succeeded {
+		err = errNotLeader
+	}
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	return &electionpb.ProclaimResponse{Header: header}, nil
-}
-
-func (s *electionServer) proclaim(
-	ctx context.Context, key []byte, revision, lease int64, value []byte,
-) (*pb.ResponseHeader, error) {
-	r, err := s.store.Txn(ctx, &wire.TxnRequest{
-		Compare: createdAt(key, revision),
-		Success: []wire.RequestOp{{Put: &wire.PutRequest{Key: key, Value: value, Lease: lease}}},
-	})
-	if err == nil && !r.Succeeded {
-		err = errNotLeader
-	}
-	return r.Header, err
+	return &electionpb.ProclaimResponse{Header: put.Header}, nil
 }
 
 // Leader returns the leader of an election.
@@ -129,8 +85,9 @@ func (s *electionServer) Leader(
 	return &electionpb.LeaderResponse{Header: got.Header, Kv: got.Kvs[0]}, nil
 }
 
-// Observe streams the current leader, its updates and its successors. As in etcd, a failed read or watch ends the
-// stream without an error, and clients reopen it. The stream outlives the caller's token.
+// Observe streams the current leader, its updates and its successors. The stream outlives the caller's token. As in
+// etcd, it ends without an error if the first read fails. Any later failure is reported, because the client would
+// otherwise go on trusting the last leader that it was sent.
 func (s *electionServer) Observe(
 	r *electionpb.LeaderRequest, ss grpc.ServerStreamingServer[electionpb.LeaderResponse],
 ) error {
@@ -152,8 +109,9 @@ func (s *electionServer) Observe(
 			return o.sendErr
 		case ctx.Err() != nil:
 			return s.status(ctx, ctx.Err())
+		case errors.Is(err, ErrWatchCanceled), errors.Is(err, propose.ErrLeaderChanged): // read the leader again
 		case err != nil:
-			return nil
+			return s.status(ctx, err)
 		}
 	}
 }
@@ -233,9 +191,7 @@ func (s *electionServer) Resign(
 	if _, err := s.session(ctx, r.Leader.Lease); err != nil && !release.Refused(err) {
 		return nil, s.status(ctx, err)
 	}
-	key, own := r.Leader.Key, createdAt(r.Leader.Key, r.Leader.Rev)
-	del := &wire.TxnRequest{Compare: own, Success: []wire.RequestOp{{Delete: &wire.DeleteRangeRequest{Key: key}}}}
-	header, err := s.store.Release(ctx, &wire.Request{Txn: del}, key, s.held(ctx, key, own))
+	header, err := s.release(ctx, r.Leader.Key, &r.Leader.Rev)
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
 	"sluice/server/rpc/lockpb"
-	"sluice/stages/wire"
 )
 
 var errSessionExpired = errors.New("mutex: session is expired")
@@ -26,37 +24,16 @@ func NewLockServer(store Store, logger *zap.Logger) lockpb.LockServer {
 
 // Lock blocks until the caller's lease holds the named lock.
 func (s *lockServer) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
-	admitted, p, err := s.enqueue(ctx, r.Name, r.Lease, nil)
+	p, err := s.acquire(ctx, claim{name: r.Name, lease: r.Lease, keepValue: true, lost: errSessionExpired})
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	header, err := s.acquire(admitted, p)
-	if err != nil {
-		s.dequeue(ctx, p)
-		return nil, s.status(ctx, err)
-	}
-	return &lockpb.LockResponse{Header: header, Key: p.key}, nil
-}
-
-// acquire waits until p is first in its queue, and returns the header of the request that observed this.
-func (s *lockServer) acquire(ctx context.Context, p *entry) (*pb.ResponseHeader, error) {
-	if p.first {
-		return p.header, nil
-	}
-	if err := s.await(ctx, p); err != nil {
-		return nil, err
-	}
-	header, own, err := s.lookup(ctx, p)
-	if err == nil && own == nil {
-		err = errSessionExpired
-	}
-	return header, err
+	return &lockpb.LockResponse{Header: p.acquired, Key: p.key}, nil
 }
 
 // Unlock deletes the key without checking that it belongs to a lock.
 func (s *lockServer) Unlock(ctx context.Context, r *lockpb.UnlockRequest) (*lockpb.UnlockResponse, error) {
-	del := &wire.Request{DeleteRange: &wire.DeleteRangeRequest{Key: r.Key}}
-	header, err := s.store.Release(ctx, del, r.Key, s.held(ctx, r.Key, nil))
+	header, err := s.release(ctx, r.Key, nil)
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}

@@ -3,6 +3,20 @@
 // Both use a queue: the keys under a name, ordered by create revision. The oldest key holds the lock or leads. When
 // its owner deletes it or its lease expires, the next key takes over. All state is in the store, so any member can
 // serve any call, and a waiter lost in a crash blocks the queue only until its lease expires.
+//
+// # One holder
+//
+// A key is made of the name and the lease, so a call shares it with its retries and with the caller's later holds.
+// A write of an abandoned call can commit at any time. Four rules keep it from harming the other calls:
+//
+//  1. Lock and Campaign put the key even if it exists. The resulting mod revision is the call's mark.
+//  2. A failed call withdraws the key only if it still has that mark. If the call did not create the key, it also
+//     leaves it at the head of the queue, where an earlier call may have returned it as held.
+//  3. Unlock and Resign read the key linearizably, and delete it only if it has not been marked since.
+//  4. A waiter whose key another call has withdrawn enqueues again. One whose key was deleted on purpose fails.
+//
+// A request that reaches a member only after its retry, and well ahead of its own cancellation, looks like a new
+// call. A Lock then leaves its key, and an Unlock, which names no revision, releases the current hold.
 package concurrency
 
 import (
@@ -12,13 +26,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/server/rpc/internal/release"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 )
 
-// Store is the key-value API under the services. Except for RootTxn, requests run as the user in ctx and pass the
-// same checks as a client's. Responses are non-nil even on error.
+// Store is the key-value API under the services. Except for Stat and RootTxn, requests run as the user in ctx and
+// pass the same checks as a client's. Responses are non-nil even on error.
 type Store interface {
 	// Admit verifies the credentials in ctx. Requests with the returned context run with the user's current
 	// permissions, even after the token has expired. An outdated token is detected only by a request with ctx.
@@ -26,8 +39,9 @@ type Store interface {
 	// CheckPut verifies that the user may write key.
 	CheckPut(ctx context.Context, key []byte) error
 	Range(ctx context.Context, r *wire.RangeRequest) (*pb.RangeResponse, error)
-	// Release runs a DeleteRange or Txn that deletes key. If held is true, load is no reason to refuse it.
-	Release(ctx context.Context, r *wire.Request, key []byte, held release.Probe) (*pb.ResponseHeader, error)
+	// Stat reads the state of key linearizably. It needs no permission, and load is no reason to refuse it.
+	Stat(ctx context.Context, key []byte) (KeyState, error)
+	Release(ctx context.Context, r Removal) (*pb.TxnResponse, error)
 	Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error)
 	// RootTxn runs a clean-up with root permissions. Load is no reason to refuse it.
 	RootTxn(ctx context.Context, r *wire.TxnRequest) error
@@ -35,6 +49,20 @@ type Store interface {
 	Watch(ctx context.Context, r watch.CreateRequest) (Watcher, error)
 	// Status converts an error of the other methods to a gRPC status error.
 	Status(err error) error
+}
+
+// KeyState describes a key. It is zero for a missing one.
+type KeyState struct {
+	CreateRevision, ModRevision int64
+	Leased                      bool
+}
+
+// Removal is the deletion of an Unlock or Resign call.
+type Removal struct {
+	Key       []byte
+	Txn       *wire.TxnRequest // compares and deletes only Key
+	Held      bool             // Key can be a queue entry, so load is no reason to refuse a user who may delete it
+	WriteOnly bool             // the user needs no permission to read Key
 }
 
 // Watcher is an open watch. The caller must close it.
