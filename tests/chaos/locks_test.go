@@ -1,0 +1,222 @@
+package chaos
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
+)
+
+var acquisitionsFlag = flag.Int("acquisitions", 1000, "the least number of acquisitions in TestLockHasOneHolder")
+
+const (
+	contendedLocks    = 64
+	contendersPerLock = 3
+	// longRunFaults is about how many faults a long run has. Most acquisitions happen between them.
+	longRunFaults = 60
+	// lastingTTL, in seconds, outlasts every run without a renewal.
+	lastingTTL = 7 * 24 * 3600
+)
+
+// lockFaults are the faults for a cluster with a proxy in front.
+func lockFaults(proxy *process.Daemon) []fault {
+	return []fault{
+		{"kill -9 of a member", func(d *disturber) { d.restart(d.any()) }},
+		{"orderly restart of a member", func(d *disturber) { d.orderly(d.any()) }},
+		{"orderly restart of the leader", func(d *disturber) { d.orderly(d.leader()) }},
+		{"a frozen member", func(d *disturber) { d.freeze(d.any()) }},
+		{"a frozen leader", func(d *disturber) { d.freeze(d.leader()) }},
+		{"a member cut off", func(d *disturber) { d.cut(d.any()) }},
+		{"the leader cut off", func(d *disturber) { d.cut(d.leader()) }},
+		{"a member whose messages are late", func(d *disturber) {
+			late := d.any()
+			for _, m := range d.c.Members {
+				d.c.Links.DelayOneWay(late.Name, m.Name, 700*time.Millisecond)
+			}
+			d.sleep(4 * time.Second)
+			d.c.Links.Heal()
+		}},
+		{"a frozen proxy", func(d *disturber) { d.freeze(proxy) }},
+		{"kill -9 of the proxy", func(d *disturber) {
+			proxy.Kill()
+			testkit.Start(d.t, proxy)
+		}},
+		{"orderly restart of the proxy", func(d *disturber) {
+			testkit.Check(d.t, proxy.Stop())
+			testkit.Start(d.t, proxy)
+		}},
+	}
+}
+
+// contend starts the contenders. They end with ctx, and done waits for that.
+func contend(
+	ctx context.Context, t *testing.T, c *process.Cluster, routes []route, seed uint64,
+) (_ *tally, done func()) {
+	counts, client := newTally(), testkit.Connect(t, c)
+	var contenders []*contender
+	for i := range contendedLocks {
+		holders := new(atomic.Int32)
+		for range contendersPerLock {
+			lease, err := client.Grant(wait.Context(t), lastingTTL)
+			testkit.Check(t, err)
+			contenders = append(contenders, &contender{
+				service: queueServices[i%len(queueServices)], name: fmt.Sprint("lock-", i), lease: int64(lease.ID),
+				holders: holders, routes: routes, reader: client, tally: counts,
+				rng: rand.New(rand.NewPCG(seed, uint64(2+len(contenders)))),
+			})
+		}
+	}
+	var running sync.WaitGroup
+	for _, each := range contenders {
+		running.Go(func() { each.run(ctx) })
+	}
+	return counts, running.Wait
+}
+
+// Holds never overlap while their leases live, and no call is told that its lease has expired, whatever timed out and
+// was retried. Each fault occurs once, in random order, and again until there have been enough acquisitions.
+func TestLockHasOneHolder(t *testing.T) {
+	s := seed(t)
+	c := cluster(t, true, programs(t, kinds()...))
+	testkit.NameLinks(t, c)
+	proxy, err := c.Members[0].GRPCProxy("--endpoints=" + strings.Join(c.Endpoints(), ","))
+	testkit.Check(t, err)
+	testkit.Start(t, proxy)
+	routes := []route{grpcRoute(t, "proxy", proxy), grpcRoute(t, "proxy", proxy)}
+	for _, m := range c.Members {
+		routes = append(routes, grpcRoute(t, "gRPC", m), jsonRoute(t, m))
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	counts, done := contend(ctx, t, c, routes, s)
+	defer done()
+	defer stop()
+
+	d, began := &disturber{t: t, c: c, rng: rand.New(rand.NewPCG(s, 1))}, time.Now()
+	all := lockFaults(proxy)
+	for i := 0; i < len(all) || counts.count(acquired) < *acquisitionsFlag; i++ {
+		if i%len(all) == 0 {
+			d.rng.Shuffle(len(all), func(a, b int) { all[a], all[b] = all[b], all[a] })
+		}
+		f := all[i%len(all)]
+		t.Logf("%s, after %d acquisitions: %s", time.Now().Format(time.TimeOnly+".000"), counts.count(acquired), f.name)
+		f.run(d)
+		counts.add("faults", "")
+		d.await()
+		enough := counts.count(acquired) + max(contendedLocks, *acquisitionsFlag/longRunFaults)
+		wait.For(t, "more acquisitions", func() bool { return counts.count(acquired) >= enough })
+	}
+	stop()
+	done()
+	t.Logf("in %v:%v", time.Since(began).Round(time.Second), counts)
+	judgeHolds(t, counts, routes)
+}
+
+func judgeHolds(t *testing.T, counts *tally, routes []route) {
+	for _, event := range violations {
+		if n := counts.count(event); n > 0 {
+			t.Errorf("%d %s; the first: %s", n, event, counts.first[event])
+		} else {
+			t.Logf("0 %s", event)
+		}
+	}
+	needed := []string{failedAcquire, failedRelease, checkedKey}
+	for _, r := range routes {
+		for _, s := range queueServices {
+			needed = append(needed, acquiredBy(s, r))
+		}
+	}
+	for _, event := range needed {
+		if counts.count(event) == 0 {
+			t.Errorf("there were no %s, so the run proves nothing", event)
+		}
+	}
+}
+
+// The deadlines are spread from zero to twice the time that a call takes, so they end before the key is written, during
+// its commit, and while the response is under way. Nobody retries.
+func TestCallThatTimesOutOnAFreeLockLeavesNoKey(t *testing.T) {
+	const callers, timeoutsEach = 4, 250
+	s := seed(t)
+	c := cluster(t, false, programs(t, kinds()...))
+	client := testkit.Connect(t, c)
+	lease, err := client.Grant(wait.Context(t), lastingTTL)
+	testkit.Check(t, err)
+	var routes []route
+	for _, m := range c.Members {
+		routes = append(routes, grpcRoute(t, "gRPC", m))
+	}
+	var successes atomic.Int64
+	var calling sync.WaitGroup
+	for i := range callers {
+		calling.Go(func() {
+			caller := &contender{
+				service: queueServices[i%len(queueServices)], name: fmt.Sprint("free-", i), lease: int64(lease.ID),
+				routes: routes, rng: rand.New(rand.NewPCG(s, uint64(i))),
+			}
+			successes.Add(caller.timeOut(t, timeoutsEach))
+		})
+	}
+	calling.Wait()
+	wait.Until(t, func(ctx context.Context) error {
+		r, err := client.Get(ctx, "free-", clientv3.WithPrefix(), clientv3.WithCountOnly())
+		if err != nil {
+			return err
+		}
+		const timeouts = callers * timeoutsEach
+		result := fmt.Sprintf("%d of %d calls that timed out left their key; %d others met their deadline",
+			r.Count, timeouts, successes.Load())
+		if r.Count*100 > 2*timeouts {
+			return fmt.Errorf("%s, but at most 2 %% may", result)
+		}
+		t.Log(result)
+		return nil
+	})
+	if successes.Load() == 0 {
+		t.Error("no call met its deadline, so none was close to it")
+	}
+}
+
+// timeOut asks for new locks until n calls have timed out. It releases the others, and returns their number.
+func (c *contender) timeOut(t *testing.T, n int) (successes int64) {
+	var usual time.Duration // of the last call without a tight deadline
+	for i := 0; n > 0; i++ {
+		r, timeout, measuring := c.routes[c.rng.IntN(len(c.routes))], wait.Limit, i%5 == 0
+		if !measuring {
+			timeout = c.upTo(2 * usual)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		began := time.Now()
+		held, err := c.service.acquire(ctx, r, fmt.Sprint(c.name, "-", i), c.lease)
+		cancel()
+		switch {
+		case measuring:
+			usual = time.Since(began)
+		case status.Code(err) == codes.DeadlineExceeded:
+			n--
+			continue
+		default:
+			successes++
+		}
+		if err == nil {
+			err = c.service.release(wait.Context(t), r, held)
+		}
+		if err != nil {
+			t.Error(err)
+			break
+		}
+	}
+	return successes
+}
