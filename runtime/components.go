@@ -115,7 +115,10 @@ func (m *Member) buildMonitors() {
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{
 		Name: m.cfg.Name, ClientURLs: m.cfg.AdvertiseClientURLs, ClusterID: m.boot.ClusterID,
 		Store: m.apply, Proposer: proposer, DecideVersion: m.versions.Decide, Ready: m.ready,
-		AwaitRole: func(ctx context.Context) error { return m.recovery.Promotion.Await(ctx, m.env) }, // built later
+		AwaitRole: func(ctx context.Context) error { // both are built later
+			m.net.announce(ctx)
+			return m.recovery.Promotion.Await(ctx, m.env)
+		},
 	})
 }
 

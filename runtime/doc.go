@@ -10,6 +10,7 @@
 //   - join: founding, joining or waiting under --initial-cluster-state=auto.
 //   - restorable: the saved states, and the check that a total loss would bring the cluster back.
 //   - notice and retired: what a start tells the operator, and the mark of an outdated directory.
+//   - lineage: telling apart two clusters with the same IDs.
 //   - compat: recognizing the data and peers of an etcd that is too old.
 //   - quota: the prefix quotas.
 //   - leadership: transfers, failover and the exit of a removed member.

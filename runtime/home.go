@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"sluice/runtime/internal/leases"
+	"sluice/runtime/internal/lineage"
 	"sluice/tracing"
 )
 
@@ -13,6 +14,7 @@ func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers[leases.CallRenew] = m.leases.ServeRenew
 	answers[leases.CallRenewals] = m.leases.ServeRenewals
 	answers[leases.CallQueries] = m.leases.ServeQueries
+	answers[lineage.Call] = m.net.lineage.Serve
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}

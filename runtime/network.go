@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/lineage"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
@@ -56,12 +57,16 @@ type NetworkConfig struct {
 	Streams map[string]func(ctx context.Context, request []byte, response io.Writer) error
 	// Expels reports whether the members of another cluster must be told that they were removed.
 	Expels func(cluster uint64) bool
+	// Lineage recognizes the members of another cluster with the same ID.
+	Lineage peer.Lineage
 }
 
 // network is the member's side of its Network: what passes, in both directions, and who is known.
 type network struct {
 	m     *Member
 	outer Network // fixed at New; nil in a member that never has others
+	// lineage is fixed at New, and nil if outer is.
+	lineage *lineage.Keeper
 	// table is the newest membership: apply writes it, whoever sends or receives reads it.
 	table atomic.Pointer[members.Table]
 	// refused says that another member has refused this one because it was removed.
@@ -80,6 +85,7 @@ func (n *network) know(t *members.Table) {
 		known.Members = append(known.Members, peer.Member{ID: x.ID, URLs: x.PeerURLs})
 	}
 	n.outer.SetMembership(known)
+	n.lineage.MembersChanged()
 }
 
 // make asks the maker for the network, and tells it the members.
@@ -87,9 +93,12 @@ func (n *network) make(m *Member) (err error) {
 	if m.cfg.Network == nil {
 		return nil
 	}
+	if n.lineage, err = n.openLineage(); err != nil {
+		return err
+	}
 	n.outer, err = m.cfg.Network(NetworkConfig{
 		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
-		Answers: m.answers(), Streams: m.recovery.Streams(), Expels: m.restoreGuard.Expels,
+		Answers: m.answers(), Streams: m.recovery.Streams(), Expels: m.restoreGuard.Expels, Lineage: n.lineage,
 	})
 	if err == nil {
 		n.know(n.table.Load())

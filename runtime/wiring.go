@@ -98,6 +98,7 @@ func stageLoops() []loop {
 			latest("archive", "revisions and times of applied entries"),
 			latest("apply-compactor", "compactions"),
 			latest("network", "membership"),
+			latest("lineage-keeper", "membership"),
 			latest("leaver", "this member's removal"),
 			latest("alarmer", "exceeded quota"),
 			latest("versions", "won elections"),
@@ -288,6 +289,9 @@ func networkLoops() []loop {
 				Members: m.net.Members, Cluster: peerClient{m.cfg.Neighbours}.Cluster,
 			}.Run
 		}},
+		{name: "lineage-keeper", finding: condition.OtherCluster, run: func(m *Member) runFunc {
+			return m.directory.IfSecondCluster(m.net.lineage.Run)
+		}},
 		{name: "catch-up", finding: stops, run: func(m *Member) runFunc {
 			return func(ctx context.Context) error { return newCatchUp(m).Run(ctx, m.env) }
 		}},
@@ -321,6 +325,7 @@ func networkLoops() []loop {
 				blocking("apply", "requests to seal"),
 				blocking("backend", "requests to pin the database"),
 				latest("leaver", "this member's removal"),
+				latest("lineage-keeper", "the peers' records"),
 			},
 		},
 	}

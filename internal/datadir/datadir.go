@@ -27,6 +27,7 @@ const (
 	Retired       = "retired"
 	ChangedValues = "changed-values"
 	BeforeRepair  = "db.before-repair"
+	Lineage       = "lineage"
 	Notice        = "notice"
 	Crashes       = "crashes"
 	Ticket        = ".ticket"

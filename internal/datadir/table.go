@@ -45,6 +45,13 @@ var table = []File{
 		Unreadable: "The member does not start.", Copy: no, Delete: "Only if no newer data is left anywhere",
 	},
 	{
+		Name: Lineage, Dirs: []Dir{Snap},
+		Meaning: "A random ID of this directory, and those of the other members' directories. They tell apart " +
+			"[two clusters with the same ID](../runbooks.md#two-clusters-have-the-same-id).",
+		Unreadable: "The member learns the IDs from its peers. Until then, it does not recognize a second cluster.",
+		Copy:       no, Delete: "Yes, with that effect",
+	},
+	{
 		Name: ChangedValues, Dirs: []Dir{Snap}, Meaning: "Values that were [found damaged](../damage.md#a-changed-value).",
 		Unreadable: "The member logs an error, and may serve them until a scrub finds them.", Copy: no,
 		Delete: "Only to accept those values",

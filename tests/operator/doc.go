@@ -18,6 +18,8 @@
 // before a procedure that stops the whole cluster, and before the next slip. Those procedures have slips of their own,
 // such as a missing key, an outdated survivor, a start without the volumes, a second writer or a wrong clock.
 //
+// Some clusters are founded with --initial-cluster-state=new, and lose disks before they switch to auto.
+//
 // A sole voter's disk is never rolled back, because nobody could notice that. The archive is a directory, which some
 // seeds serve over S3. It is unreachable while it is renamed. The second writer has other peer URLs than the cluster
 // that it copies. A clock changes only at a restart. A full volume needs the right to mount.

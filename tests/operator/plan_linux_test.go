@@ -84,6 +84,10 @@ func newPlan(rng *rand.Rand) plan {
 		p.steps, voters = append(p.steps, s), voters+s.procedure.adds
 	}
 	p.s3 = p.s3 || p.archive && rng.IntN(3) == 0
+	// Only auto can found a cluster with authentication.
+	if p.voters > 1 && p.steps[0].slip == nil && !p.auth && rng.IntN(2) == 0 {
+		p.steps[0].procedure = lossUnderNew
+	}
 	return p
 }
 
@@ -142,6 +146,7 @@ func TestHundredSeedsHaveEveryProcedureSlipAndSignal(t *testing.T) {
 	var plans []string
 	names := []string{
 		"encrypted true", "archive true, encrypted false", "archive false, encrypted false, backups true", "S3 true",
+		lossUnderNew.name,
 	}
 	for i := range uint64(100) {
 		plans = append(plans, newPlan(seeded(*firstSeed+i)).String())

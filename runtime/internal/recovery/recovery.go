@@ -85,6 +85,8 @@ type Network interface {
 	repair.Network
 	// PeersVerified reports whether every incoming peer connection must present a verified certificate.
 	PeersVerified() bool
+	// Rival reports whether a peer's lineage shows that it belongs to another cluster with the same ID.
+	Rival(lineage string) bool
 }
 
 // Space returns an error if a copy of the database cannot take that many more bytes; see space.Volumes.

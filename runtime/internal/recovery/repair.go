@@ -11,7 +11,7 @@ func (w *Workers) buildRepairs() {
 	c, s := &w.cfg, &w.stages
 	w.arbiter = repair.NewArbiter(w.env, c.Network, w.Board, func() bool { return s.Raft.LeaderTerm() != 0 })
 	w.donor = repair.NewDonor(w.env, repair.DonorConfig{
-		Enabled: c.AutoRepair, PeersVerified: c.Network.PeersVerified(),
+		Enabled: c.AutoRepair, PeersVerified: c.Network.PeersVerified(), Rival: c.Network.Rival,
 		Store: s.Store, Status: w.Board.Local, Term: s.Member.Term, Draining: s.Draining,
 		Applied: func() uint64 {
 			view := s.Store.View()

@@ -19,6 +19,8 @@ var (
 		"itself under a new ID. Newer data may lie below the mount point, or in another --data-dir")
 	ErrRolledBack = errors.New("this data directory lacks log entries that the member had acknowledged, as after a " +
 		"rollback to an older copy")
+	ErrSecondCluster = errors.New("this data directory holds a second cluster: the member was started without its data " +
+		"and bootstrapped again, while its first cluster still runs under the same ID")
 	ErrUnreadable = errors.New("this data directory may be out of date, because it has a retired mark that cannot be read")
 )
 
@@ -31,7 +33,8 @@ type Directory struct {
 
 type mark struct {
 	Directory
-	Superseded bool `json:"superseded,omitempty"`
+	Superseded    bool `json:"superseded,omitempty"`
+	SecondCluster bool `json:"secondCluster,omitempty"`
 }
 
 // Path returns the mark's file.
@@ -40,8 +43,12 @@ func (d Directory) Path() string { return filepath.Join(d.SnapDir, datadir.Retir
 // retire marks the directory for one of the reasons above. It returns failure, which has stopped the member, with an
 // explanation.
 func (d Directory) retire(reason, failure error) error {
-	err := datadir.WriteJSON(d.SnapDir, datadir.Retired, mark{d, errors.Is(reason, ErrSuperseded)})
-	return errors.Join(fmt.Errorf("%w; %w", failure, d.explain(reason)), err)
+	return errors.Join(fmt.Errorf("%w; %w", failure, d.explain(reason)), d.write(reason))
+}
+
+func (d Directory) write(reason error) error {
+	m := mark{d, errors.Is(reason, ErrSuperseded), errors.Is(reason, ErrSecondCluster)}
+	return datadir.WriteJSON(d.SnapDir, datadir.Retired, m)
 }
 
 // Reason returns why the directory is marked, or nil. It ignores the mark of another member.
@@ -59,6 +66,8 @@ func (d Directory) Reason() error {
 		return nil
 	case m.Superseded:
 		return ErrSuperseded
+	case m.SecondCluster:
+		return ErrSecondCluster
 	}
 	return ErrRolledBack
 }
@@ -104,6 +113,18 @@ func (d Directory) IfSuperseded(removal loop, ready <-chan struct{}, replaced fu
 			if errors.Is(err, leadership.ErrRemoved) && replaced(ctx) {
 				return d.retire(ErrSuperseded, err)
 			}
+		}
+		return err
+	}
+}
+
+// IfSecondCluster wraps the worker that can fail with ErrSecondCluster. Without the mark, such a member would take
+// writes after each restart, until a member of its first cluster dials it.
+func (d Directory) IfSecondCluster(keeper loop) loop {
+	return func(ctx context.Context) error {
+		err := keeper(ctx)
+		if errors.Is(err, ErrSecondCluster) {
+			return errors.Join(d.explain(err), d.write(err))
 		}
 		return err
 	}

@@ -30,7 +30,7 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 		Version: config.Version, Sluice: config.Own, ElectionTimeout: c.Election,
 		MinClusterVersion: runtime.OldestPeerVersion,
 		TLSSource:         d.dialTLS, LocalAddr: d.localAddr(), Sockets: socket.Wrapper{},
-		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases, Expels: cfg.Expels,
+		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases, Expels: cfg.Expels, Lineage: cfg.Lineage,
 		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),
 		// Raft keeps its in-flight appends within the share, but for the last one: 1 MiB of entries, or one request.
 		LogBytesMax:     d.memory.Bytes(memory.PeerQueues) + 1<<20 + int64(c.RequestBytesMax),

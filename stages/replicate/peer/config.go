@@ -22,6 +22,9 @@ type Config struct {
 	// It may be nil.
 	Expels func(cluster uint64) bool
 
+	// Lineage, if set, refuses the members of another cluster with the same ID.
+	Lineage Lineage
+
 	// Connected is called when a peer has accepted a stream, which shows that its URL leads to it now. Connections that
 	// were opened earlier may lead to another member. It may be nil, and must not block.
 	Connected func()

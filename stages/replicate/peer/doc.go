@@ -44,6 +44,8 @@
 // Sluice members know each other by a header, which etcd ignores. Between them a snapshot whose connection broke
 // goes on where it stopped (snapsend.go), and /sluice/ holds calls that only they make (Handle, Call).
 //
+// Sluice members also refuse each other if they belong to two clusters with the same ID (lineage.go).
+//
 // A MsgProp with a term is written only to a stream whose reader has said that it honours the term (bound.go).
 //
 // Addresses are reused, so a kept connection can lead to another member than its URL names. A request for a

@@ -106,10 +106,16 @@ func (p *peer) accepted(resp *http.Response) error {
 	if v.less(oldest) {
 		return fmt.Errorf("%w: version %s does not support streams", errMismatch, text)
 	}
+	if p.otherLineage(resp) { // before the status, because that cluster may have removed this member's ID
+		return errLineage
+	}
 	switch resp.StatusCode {
 	case http.StatusOK:
 		if id := resp.Header.Get("X-Etcd-Cluster-Id"); id != "" && !p.t.ours(resp.Header) {
 			return fmt.Errorf("%w: peer is in cluster %s, this member is in %x", errMismatch, id, p.t.cfg.Cluster)
+		}
+		if resp.Header.Get(headerLineage) == "" && !p.t.admitLineage(p.id, resp.Header) {
+			return errLineage
 		}
 		return nil
 	case http.StatusGone:

@@ -21,6 +21,7 @@ func (t *Transport) addressed(w http.ResponseWriter, r *http.Request) bool {
 func (p *peer) roundTrip(r *http.Request, at uint32) (*http.Response, error) {
 	resp, err := p.requests.Do(r)
 	if err == nil && resp.StatusCode == http.StatusPreconditionFailed {
+		p.otherLineage(resp) // the status fails the request in any case
 		p.requests.Close()
 		p.missed(at)
 	}

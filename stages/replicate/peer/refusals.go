@@ -27,7 +27,7 @@ func (k kind) logName() string { return [...]string{"stream Message", "stream Ms
 func (t *Transport) compatible(w http.ResponseWriter, r *http.Request) bool {
 	err, cluster := t.checkVersion(r), r.Header.Get("X-Etcd-Cluster-Id")
 	if err == nil && cluster == hex(t.cfg.Cluster) {
-		return true
+		return t.sameLineage(w, r)
 	}
 	fields := []zap.Field{
 		zap.String("local-member-id", hex(t.cfg.Local)),

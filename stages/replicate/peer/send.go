@@ -233,6 +233,9 @@ func (p *peer) request(ctx context.Context, method, path string) (r *http.Reques
 	r.Header.Set("X-Etcd-Cluster-Id", hex(c.Cluster))
 	r.Header.Set("X-Peerurls", strings.Join(c.URLs, ","))
 	r.Header.Set(headerSluice, c.Sluice)
+	if path != "/raft/probing" {
+		p.t.describeLineage(r.Header)
+	}
 	return r, at, nil
 }
 

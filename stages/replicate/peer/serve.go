@@ -183,6 +183,7 @@ func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
 	if !t.compatible(w, r) {
 		return
 	}
+	t.describeLineage(h)
 	k, from, status, why := t.streamOf(r)
 	if status != http.StatusOK {
 		http.Error(w, why, status)

@@ -33,6 +33,7 @@ const (
 var (
 	errBusy  = errors.New("the donor is serving another repair")
 	errRemap = errors.New("the donor's database must grow")
+	errRival = errors.New("the donor belongs to another cluster with the same ID")
 )
 
 // DonorConfig connects a Donor to its member.
@@ -52,6 +53,7 @@ type DonorConfig struct {
 	CommitNoop  func(ctx context.Context) error // returns once the entry is applied locally
 	RequestPass func()                          // must not block
 	Sent        func()                          // counts complete downloads
+	Rival       func(lineage string) bool       // reports whether a requester is of another cluster with the same ID
 }
 
 // Donor serves a member's database to peers under repair, one at a time. It is safe for concurrent use.
@@ -67,6 +69,9 @@ func NewDonor(env worker.Env, cfg DonorConfig) *Donor { return &Donor{env: env, 
 // admit returns the reason to refuse r, or nil. A member forgets its scrub passes when it restarts, so a refusal for
 // lack of one requests a pass.
 func (d *Donor) admit(r request) error {
+	if r.Lineage != "" && d.cfg.Rival(r.Lineage) {
+		return errRival
+	}
 	tables := d.cfg.Store.Tables()
 	_, member := tables.Members.Get(r.Member)
 	err := donorState{

@@ -14,6 +14,7 @@ import (
 	steplog "sluice/internal/progress"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/lineage"
 	"sluice/stages/persist/snap"
 )
 
@@ -41,7 +42,10 @@ func (c Config) downloadAny(ctx context.Context, log *bootstrap.Log, peers []str
 
 // download saves a peer's database under the name of a received snapshot. After an error, it leaves no file behind.
 func (c Config) download(ctx context.Context, log *bootstrap.Log, url string) (got copied, err error) {
-	r := request{Member: log.MemberID, ApplyVersion: announce.ApplyVersion, LastIndex: log.LastIndex}
+	place := lineage.Place{SnapDir: c.Storage.SnapDir, MemberID: log.MemberID, ClusterID: log.ClusterID}
+	r := request{
+		Member: log.MemberID, ApplyVersion: announce.ApplyVersion, LastIndex: log.LastIndex, Lineage: place.Describe(),
+	}
 	if err := c.checkOffer(ctx, log, url, r); err != nil {
 		return got, err
 	}

@@ -23,12 +23,13 @@ type request struct {
 	Member       uint64 `json:"member"`
 	ApplyVersion int    `json:"applyVersion"`
 	LastIndex    uint64 `json:"lastIndex,omitempty"` // of the requester's log
+	Lineage      string `json:"lineage,omitempty"`   // see package lineage
 }
 
 func (r request) encode() []byte {
 	body, err := json.Marshal(r)
 	if err != nil {
-		panic("repair: encode request: " + err.Error()) // it holds only numbers
+		panic("repair: encode request: " + err.Error()) // it holds only numbers and text
 	}
 	return body
 }

@@ -1,0 +1,212 @@
+package lineage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
+)
+
+// Call names the peer request of Announce.
+const Call = "lineage"
+
+// Config connects a Keeper to its member. Its functions must not block.
+type Config struct {
+	Place
+	DataDir string // for messages
+	Created bool   // this start has created the log
+	Unused  bool   // the log has never seen an election, as after a restore
+
+	Members   func() *members.Table
+	Revision  func() int64
+	HasLeader func() bool
+	// Call sends Call to a peer, if it is connected. It may block.
+	Call func(ctx context.Context, member uint64) error
+}
+
+// Keeper holds the records of a running member. It is safe for concurrent use, and only Run and Serve wait for the disk.
+type Keeper struct {
+	env     worker.Env
+	cfg     Config
+	changed worker.Signal
+	// announced says that the member had served before this start.
+	announced bool
+
+	storing sync.Mutex // guards stored, and is held while the file is written
+	stored  file
+
+	mu      sync.Mutex // guards the rest
+	own     claim      // without Revision and HasLeader
+	rivals  map[uint64]rival
+	verdict error // why the member must stop
+}
+
+// Open reads the directory's records, or identifies a new directory.
+func Open(env worker.Env, cfg Config) (*Keeper, error) {
+	f, found, err := cfg.read()
+	if err != nil {
+		env.Log.Warn("cannot read the records of the members' data directories; learning them from the peers",
+			zap.Error(err))
+	}
+	if cfg.Created || cfg.Unused && !found {
+		if f, err = cfg.identify(); err != nil {
+			return nil, fmt.Errorf("identify the data directory: %w", err)
+		}
+	}
+	k := &Keeper{
+		env: env, cfg: cfg, changed: worker.NewSignal(), announced: f.hasServed(), stored: f, rivals: map[uint64]rival{},
+		own: claim{Member: f.Member, Directory: f.Directory, Served: map[uint64]directoryID{}},
+	}
+	maps.Copy(k.own.Served, f.Served)
+	maps.Copy(k.rivals, f.Rivals)
+	k.changed.Notify()
+	return k, nil
+}
+
+// MembersChanged must be called after each change of the membership.
+func (k *Keeper) MembersChanged() { k.changed.Notify() }
+
+// refresh brings the records in line with the membership, and returns that. The caller holds mu.
+func (k *Keeper) refresh() *members.Table {
+	table := k.cfg.Members()
+	if self, _ := table.Get(k.own.Member); len(self.ClientURLs) > 0 {
+		k.own.Served[k.own.Member] = k.own.Directory
+	}
+	k.own.learn(nil, table.Removed)
+	maps.DeleteFunc(k.rivals, func(id uint64, r rival) bool { return r.over(id, table) })
+	return table
+}
+
+// Describe returns this member's records, for a peer's Admit.
+func (k *Keeper) Describe() string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.refresh()
+	c := k.own
+	c.Revision, c.HasLeader = k.cfg.Revision(), k.cfg.HasLeader()
+	return c.encode()
+}
+
+// Conflicts reports whether Admit would refuse a description. It records nothing.
+func (k *Keeper) Conflicts(description string) bool {
+	peer, ok := decodeClaim(description)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.refresh()
+	return ok && k.own.conflicts(peer)
+}
+
+// Admit reports whether this member may exchange messages with the peer id, which has sent a description or none.
+func (k *Keeper) Admit(id uint64, description string) bool {
+	peer, described := decodeClaim(description)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	table, records, rivals := k.refresh(), len(k.own.Served), len(k.rivals)
+	switch {
+	case k.verdict != nil: // a survivor must not follow an etcd member of the second cluster while it stops
+		return false
+	case !described:
+		delete(k.rivals, id)
+	case table.Removed(peer.Member): // it must be told so
+	case k.own.conflicts(peer):
+		k.refuse(peer, table)
+		return false
+	default:
+		delete(k.rivals, peer.Member) // the address of id may lead to another member
+		k.own.learn(peer.Served, table.Removed)
+	}
+	if len(k.own.Served) != records || len(k.rivals) != rivals {
+		k.changed.Notify()
+	}
+	return true
+}
+
+// refuse records a conflict with peer, and decides whether this member stops. The caller holds mu.
+func (k *Keeper) refuse(peer claim, table *members.Table) {
+	before, known := k.rivals[peer.Member]
+	now := rival{Revision: peer.Revision, Served: peer.hasServed(), met: time.Now()}
+	if known || len(k.rivals) < recordsMax {
+		k.rivals[peer.Member] = now
+	}
+	if before.met.IsZero() {
+		k.env.Log.Warn("refusing a peer that has other data under the same cluster ID",
+			zap.String("remote-peer-id", remote.Hex(peer.Member)), zap.Int64("remote-peer-revision", peer.Revision),
+			zap.Int64("revision", k.cfg.Revision()))
+	}
+	k.verdict = k.judge(peer, table)
+	if k.verdict != nil || !known || before.Served != now.Served {
+		k.changed.Notify()
+	}
+}
+
+// Run stores the records whenever they change. It fails if the member must stop.
+func (k *Keeper) Run(ctx context.Context) error {
+	k.env.Conditions.Probe("lineage", k.findings)
+	for {
+		ended := worker.Await(ctx, k.env, k.changed)
+		if _, verdict := k.current(); verdict != nil || ctx.Err() != nil {
+			return cmp.Or(verdict, ctx.Err())
+		}
+		err := k.store()
+		if ended != nil {
+			return ended
+		}
+		if err != nil {
+			k.env.Log.Warn("cannot store the records of the members' data directories", zap.Error(err))
+			_ = worker.Sleep(ctx, k.env, k.env.RequestTimeout) // the next Await ends for the same reason
+			k.changed.Notify()
+		}
+	}
+}
+
+// current returns what the file should contain, and why the member must stop.
+func (k *Keeper) current() (file, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	table := k.refresh()
+	f := k.cfg.file(k.own.Directory)
+	f.Served, f.Rivals = maps.Clone(k.own.Served), map[uint64]rival{}
+	for id, r := range k.rivals {
+		if _, listed := table.Get(id); listed {
+			f.Rivals[id] = rival{Revision: r.Revision, Served: r.Served}
+		}
+	}
+	return f, k.verdict
+}
+
+func (k *Keeper) store() error {
+	k.storing.Lock()
+	defer k.storing.Unlock()
+	f, _ := k.current()
+	if maps.Equal(f.Served, k.stored.Served) && maps.Equal(f.Rivals, k.stored.Rivals) {
+		return nil
+	}
+	if err := k.cfg.write(f); err != nil {
+		return err
+	}
+	k.stored = f
+	return nil
+}
+
+// Announce has the peers store this member's record before it serves its first client. Call it once the member is
+// published. It waits for at most an election timeout; a peer that misses it learns the record with any later request.
+func (k *Keeper) Announce(ctx context.Context) {
+	if k.announced {
+		return
+	}
+	peers := remote.Others(k.cfg.Members().List(), k.cfg.MemberID)
+	remote.FanOut(ctx, peers, k.env.Election, func(ctx context.Context, m members.Member) error {
+		return k.cfg.Call(ctx, m.ID)
+	})
+}
+
+// Serve responds to Call, whose records Admit has already taken.
+func (k *Keeper) Serve([]byte) ([]byte, error) { return nil, k.store() }

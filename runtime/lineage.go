@@ -1,0 +1,32 @@
+package runtime
+
+import (
+	"context"
+
+	"sluice/runtime/internal/lineage"
+)
+
+func (n *network) openLineage() (*lineage.Keeper, error) {
+	m := n.m
+	return lineage.Open(m.env, lineage.Config{
+		Place:   lineage.Place{SnapDir: m.cfg.snapDir(), MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID},
+		DataDir: m.cfg.DataDir, Created: !m.boot.Existing, Unused: m.boot.HardState.Term <= 1,
+		Members: n.Members, Revision: m.apply.Revision, HasLeader: func() bool { return m.Leader() != 0 },
+		Call: func(ctx context.Context, member uint64) (err error) {
+			if n.RunsSluice(member) {
+				_, err = n.Call(ctx, member, lineage.Call, nil)
+			}
+			return err
+		},
+	})
+}
+
+// announce is called between the member's publication and its first client.
+func (n *network) announce(ctx context.Context) {
+	if n.lineage != nil {
+		n.lineage.Announce(ctx)
+	}
+}
+
+// Rival reports whether a peer's lineage shows that it belongs to another cluster with the same ID.
+func (n *network) Rival(description string) bool { return n.lineage.Conflicts(description) }

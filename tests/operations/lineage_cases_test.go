@@ -1,0 +1,199 @@
+package operations
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/internal/condition"
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
+	"sluice/runtime/longtest"
+)
+
+const refusedPeerLine = "refusing a peer that has other data under the same cluster ID"
+
+func lineageOf(d *process.Daemon) string { return filepath.Join(d.Dir, "member/snap/lineage") }
+
+func emptyDisks(t *testing.T, members ...*process.Daemon) {
+	t.Helper()
+	for _, d := range members {
+		d.Kill()
+		check(t, os.RemoveAll(d.Dir))
+	}
+}
+
+// wantFailedStart starts d, and waits for it to fail with all texts.
+func wantFailedStart(t *testing.T, d *process.Daemon, texts ...string) {
+	t.Helper()
+	check(t, d.Spawn())
+	wantExit(t, d, texts...)
+}
+
+func awaitRivalReport(t *testing.T, d *process.Daemon, want bool) {
+	t.Helper()
+	wait.For(t, "a change of the report about the other cluster", func() bool {
+		s := clusterStatus(t, d)
+		return s.Leader != "" && strings.Contains(findingsOfKinds(s, condition.OtherCluster), "same ID") == want
+	})
+}
+
+func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice := testkit.Sluice(t)
+	c := startCluster(t, sluice, sluice, sluice)
+	emptied, survivor := slices.Clone(c.Members[:2]), c.Members[2]
+	putRevision(t, connect(t, "", survivor), "k-old")
+	putRevision(t, connect(t, "", survivor), "k-older")
+	check(t, survivor.Stop())
+	emptyDisks(t, emptied...)
+	startTogether(t, emptied...)
+	putRevision(t, connect(t, "", emptied...), "k-new")
+	wantKeyNames(t, "k-new", emptied...)
+
+	wantFailedStart(t, survivor, "has revision 3 of one in "+survivor.Dir, "m1 at revision 2", "m2 at revision 2")
+	awaitRivalReport(t, emptied[0], true)
+	for _, d := range emptied {
+		check(t, d.Stop())
+	}
+	startTogether(t, emptied...)
+	awaitRivalReport(t, emptied[0], true)
+
+	// The second cluster's verdict on the ID must not tell the operator to delete the first cluster's data.
+	check(t, c.Remove(bounded(t), survivor))
+	awaitRivalReport(t, emptied[0], false)
+	wantFailedStart(t, survivor, "two clusters have the same ID")
+	if strings.Contains(survivor.Log(), "must be removed") {
+		t.Errorf("the survivor was told to remove its data:\n%s", survivor.Log())
+	}
+}
+
+func TestReturningVolumesEndTheSecondCluster(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice := testkit.Sluice(t)
+	c := startCluster(t, sluice, sluice, sluice)
+	unmounted, survivor := c.Members[:2], c.Members[2]
+	putRevision(t, connect(t, "", survivor), "k-old")
+	c.Kill()
+	for _, d := range unmounted {
+		check(t, os.Rename(d.Dir, d.Dir+".volume"))
+	}
+	startTogether(t, unmounted...)
+	wantFailedStart(t, survivor, "two clusters have the same ID")
+
+	emptyDisks(t, unmounted...)
+	for _, d := range unmounted {
+		check(t, os.Rename(d.Dir+".volume", d.Dir))
+	}
+	check(t, c.Start(t.Context()))
+	wantKeyNames(t, "k-old", c.Members...)
+	awaitRivalReport(t, survivor, false)
+}
+
+// Under kubeadm, the first member's --initial-cluster lists only itself for ever.
+func TestFirstMemberThatBootstrapsAgainStopsForGood(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice := testkit.Sluice(t)
+	c := startCluster(t, sluice)
+	for range 2 {
+		check(t, errOf(c.Add(bounded(t), sluice, false)))
+	}
+	check(t, c.Await(t.Context()))
+	first, others := c.Members[0], c.Members[1:]
+	putRevision(t, connect(t, "", others...), "k-old")
+	for _, d := range others {
+		check(t, d.Stop())
+	}
+	emptyDisks(t, first)
+	testkit.Start(t, first)
+	startTogether(t, others...)
+	wantExit(t, first, "holds a second cluster")
+	wantKeyNames(t, "k-old", others...)
+	awaitRivalReport(t, others[0], true)
+
+	c.Kill()
+	wantFailedStart(t, first, "holds a second cluster")
+}
+
+func TestSurvivorIsNotRepairedFromASecondCluster(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := newRepairCluster(t).start()
+	emptied, survivor := c.Members[:2], c.Members[2]
+	c.Kill()
+	emptyDisks(t, emptied...)
+	startTogether(t, emptied...)
+	c.damage(survivor, zeroPage)
+	check(t, survivor.Spawn())
+	c.awaitLog(survivor, "the donor belongs to another cluster with the same ID", 1)
+	if _, err := os.Stat(oldDatabaseOf(survivor)); err == nil {
+		t.Error("the survivor's database was replaced")
+	}
+}
+
+func TestRollbacksCopiesAndRestoresAreNoSecondCluster(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice, tools := testkit.Sluice(t), process.NeedOracle(t)
+	c := newQuickCluster(t, []string{sluice, sluice, sluice}, frequentSnapshots...)
+	check(t, c.Start(t.Context()))
+	client := connect(t, "", c.Members...)
+	wantOneCluster := func(after string) {
+		t.Helper()
+		for range 20 {
+			putRevision(t, client, "k")
+		}
+		testkit.SameHashes(bounded(t), t, c.Members...)
+		running := slices.DeleteFunc(slices.Clone(c.Members), func(d *process.Daemon) bool { return d.Program != sluice })
+		if strings.Contains(testkit.WholeLog(t, running...), refusedPeerLine) {
+			t.Fatalf("a peer was refused after %s", after)
+		}
+	}
+	visit := func(program string) func(*process.Daemon) {
+		return func(d *process.Daemon) {
+			startAs(t, d, program)
+			wantOneCluster("a rollback")
+			check(t, d.Stop())
+		}
+	}
+	for _, step := range []struct {
+		name   string
+		change func(*process.Daemon)
+	}{
+		{"a rollback to etcd", visit(tools.Etcd)},
+		{"a rollback to the last release", visit(process.NeedLatestRelease(t))},
+		{"a copy", func(d *process.Daemon) {
+			check(t, os.CopyFS(d.Dir+"-copy/member", os.DirFS(d.Dir+"/member")))
+			d.Dir += "-copy"
+		}},
+		{"a damaged record", func(d *process.Daemon) { check(t, os.WriteFile(lineageOf(d), []byte("{"), 0o600)) }},
+		{"a deleted record", func(d *process.Daemon) { check(t, os.Remove(lineageOf(d))) }},
+		{"another member's record", func(d *process.Daemon) {
+			other := c.Members[(slices.Index(c.Members, d)+1)%len(c.Members)]
+			check(t, os.Remove(lineageOf(d)))
+			check(t, os.Link(lineageOf(other), lineageOf(d)))
+		}},
+	} {
+		for _, d := range c.Members[:2] {
+			check(t, d.Stop())
+			step.change(d)
+			startAs(t, d, sluice)
+			wantOneCluster(step.name)
+		}
+	}
+
+	// etcdutl gives a restored cluster its old IDs.
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	check(t, errOf(c.Members[0].Etcdctl(bounded(t), "", "snapshot", "save", backup)))
+	for range 2 {
+		emptyDisks(t, c.Members...)
+		restoreCluster(t, []string{tools.Etcdutl, "snapshot", "restore"}, backup, c)
+		wantOneCluster("a restore")
+	}
+}
