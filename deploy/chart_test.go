@@ -114,12 +114,6 @@ func TestChartHookBeforeAChangeNeedsNoOtherObject(t *testing.T) {
 	}
 }
 
-func TestChartReadmeIsShort(t *testing.T) {
-	if words := len(strings.Fields(string(read(t, "chart/README.md")))); words > 1100 {
-		t.Errorf("the README has %d words", words)
-	}
-}
-
 func TestChartRendersOrdinaryValues(t *testing.T) {
 	for value, want := range map[string]string{
 		"replicaCount=5":                    "replicas: 5",

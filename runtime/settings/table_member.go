@@ -164,7 +164,7 @@ var unsafeSpecs = []Spec{
 	{
 		Name: "force-new-cluster", Type: Bool, Field: "ForceNewCluster",
 		Help: "Remove all other members and restart as a one-member cluster with the existing data. Use it once, " +
-			"to recover from a permanent loss of quorum.",
+			"to recover from a permanent loss of quorum. Each such start raises the revision and compacts the history.",
 	},
 	{
 		Name: "unsafe-no-fsync", Type: Bool, Field: "UnsafeNoFsync",
