@@ -27,7 +27,7 @@ var protections = map[string][]string{
 	"archive-url": nil, "archive-endpoint": nil, "archive-recipient": nil, "archive-sse": nil, "archive-keep": nil,
 }
 
-// encryptions are the protections whose misspelled variable or key counts too, because a leak cannot be corrected later.
+// encryptions are the protections whose misspelled variable or key counts too, because a leak cannot be undone.
 var encryptions = []string{"archive-recipient", "archive-sse"}
 
 // besideFile is a protection that a flag or variable asks for, although there is a configuration file.

@@ -15,7 +15,7 @@ type setAside struct {
 	revision int64
 }
 
-// highestSetAside returns the directory member.* in the data directory that has the highest revision, or the zero value.
+// highestSetAside returns the directory member.* in the data directory with the highest revision, or the zero value.
 // It skips what it cannot read, because damage is a common reason for a restore.
 func (c *Config) highestSetAside(ctx context.Context) (highest setAside) {
 	entries, _ := os.ReadDir(c.DataDir)
