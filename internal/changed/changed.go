@@ -11,7 +11,12 @@ import (
 // Err matches every Value in errors.Is.
 var Err = errors.New("a stored value has changed")
 
+// ErrSum says that the records of a database do not have the sum of checksums that was stored with them.
+var ErrSum = errors.New("a key or value has changed since it was written: the stored sum of checksums does not match")
+
 // Value identifies one damaged record. Its JSON keys are a storage format.
+//
+// Revision 0 stands for an unidentified record: Written and Found are then the sums of all records' checksums.
 type Value struct {
 	Key      []byte `json:"key"`
 	Revision int64  `json:"revision"`
@@ -20,8 +25,14 @@ type Value struct {
 	Found    uint32 `json:"found"`   // the checksum of the bytes in the file
 }
 
+// Unidentified reports whether only the sum of all records has shown the damage.
+func (v Value) Unidentified() bool { return v.Revision == 0 }
+
 // Error does not name the key, because the text reaches peers, fence markers and the status page.
 func (v Value) Error() string {
+	if v.Unidentified() {
+		return ErrSum.Error()
+	}
 	return fmt.Sprintf("the value of revision %d has changed since it was written", v.Revision)
 }
 
@@ -45,6 +56,9 @@ type Auditor interface {
 	Differs(cause error)
 	// Matches reports that a snapshot has replaced both, so they match again.
 	Matches()
+	// Summed reports the sum of checksums that a database has stored, and that of the records just loaded from it.
+	// It is called before any of them is served, and not at all for a database without a sum.
+	Summed(stored, found uint32)
 }
 
 // Ignore is an Observer that keeps nothing.

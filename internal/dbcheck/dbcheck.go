@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/changed"
 	"sluice/internal/progress"
 	"sluice/stages/apply/backend"
 )
@@ -45,6 +46,8 @@ func (e *DamageError) Unwrap() []error { return []error{ErrDamaged, e.Err} }
 // Options configures Check.
 type Options struct {
 	Trailer Trailer
+	// AllowChanged reports a mismatch with the stored sum of checksums in Facts.SumDiffers, and not as damage.
+	AllowChanged bool
 	// Progress, if not nil, is called about once per MiB read. done never decreases, and reaches total on success.
 	Progress func(done, total int64)
 	// Log, if not nil, receives the progress of a long check.
@@ -94,8 +97,11 @@ func check(ctx context.Context, path string, o Options) (facts Facts, err error)
 		}
 	}
 	err = backend.ReadFile(ctx, f, meter.add, func(r backend.Reader, info backend.FileInfo) (err error) {
-		if facts, err = readFacts(ctx, r, info); err == nil && o.Read != nil {
-			err = o.Read(r)
+		switch facts, err = readFacts(ctx, r, info); {
+		case facts.SumDiffers && !o.AllowChanged:
+			return changed.ErrSum
+		case err == nil && o.Read != nil:
+			return o.Read(r)
 		}
 		return err
 	})

@@ -3,7 +3,9 @@ package dbcheck
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 
+	"sluice/internal/changed"
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/backend"
@@ -21,13 +23,16 @@ type Facts struct {
 	AuthEnabled     bool
 	HasRecords      bool  // bucket key is not empty
 	MetaPageLost    bool  // one meta page is invalid, as after a power loss; the facts are those of the other
+	SumDiffers      bool  // a key or value has changed; only with Options.AllowChanged
 	HasTrailer      bool  // verified unless Options.Trailer is IgnoreTrailer
 	Bytes           int64 // the size of the file without its trailer
 }
 
 // readFacts checks every record of r. The result does not alias r.
 func readFacts(ctx context.Context, r backend.Reader, info backend.FileInfo) (Facts, error) {
-	if err := apply.CheckDatabase(ctx, r); err != nil {
+	err := apply.CheckDatabase(ctx, r)
+	sumDiffers := errors.Is(err, changed.ErrSum)
+	if err != nil && !sumDiffers {
 		return Facts{}, err
 	}
 	membership, err := members.Load(r, nil, 0, 0)
@@ -49,6 +54,7 @@ func readFacts(ctx context.Context, r backend.Reader, info backend.FileInfo) (Fa
 		AuthEnabled:    string(r.Get(backend.Auth, []byte("authEnabled"))) == "\x01",
 		HasRecords:     info.LastKey != nil,
 		MetaPageLost:   info.MetaPageLost,
+		SumDiffers:     sumDiffers,
 	}, nil
 }
 

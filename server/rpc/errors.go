@@ -152,5 +152,8 @@ func clientError(table []errorRow, err error) (listed bool, client error) {
 }
 
 func describeChanged(v changed.Value) string {
+	if v.Unidentified() {
+		return "etcdserver: on this member, " + v.Error()
+	}
 	return fmt.Sprintf("etcdserver: the value of key %.200q at revision %d is damaged on this member", v.Key, v.Revision)
 }

@@ -327,7 +327,7 @@ func (s *Stage) publish() {
 func (s *Stage) seal(ctx context.Context) error {
 	s.share()
 	c := s.core
-	seal := backend.Seal{Index: c.index, Term: c.term}
+	seal := backend.Seal{Index: c.index, Term: c.term, Records: s.store.RecordSum()}
 	if c.confState {
 		seal.ConfState = c.members.Table().ConfStateJSON()
 	}

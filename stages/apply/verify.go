@@ -25,16 +25,21 @@ import (
 
 // verifyImage decodes every bucket of a snapshot, so that damage stops this member and not the receiver or a later
 // restore.
-func verifyImage(ctx context.Context, r backend.Reader) (err error) {
+func verifyImage(ctx context.Context, r backend.Reader) error {
+	if err := verifyTables(r); err != nil {
+		return err
+	}
+	return mvcc.Verify(ctx, r)
+}
+
+// verifyTables decodes every bucket but key.
+func verifyTables(r backend.Reader) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	_, membersErr := members.Load(r, discardWrites{}, 0, 0)
 	_, leaseErr := lease.Load(r, discardWrites{}, 0)
 	_, authErr := auth.Load(r, discardWrites{}, nil)
 	_, alarmErr := alarms.Load(r, discardWrites{})
-	if err := cmp.Or(membersErr, leaseErr, authErr, alarmErr, checkTables(r)); err != nil {
-		return backend.Report(r, err)
-	}
-	return mvcc.Verify(ctx, r)
+	return backend.Report(r, cmp.Or(membersErr, leaseErr, authErr, alarmErr, checkTables(r)))
 }
 
 // bytesPerView is how much verifyValues checks before it takes a new view.

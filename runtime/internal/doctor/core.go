@@ -126,6 +126,10 @@ func (c *core) describeOtherFiles() {
 		c.note("a start does not need this unreadable file: " + err.Error())
 	}
 	for _, v := range c.changedValues {
+		if v.Unidentified() {
+			c.damaged(v.Error())
+			continue
+		}
 		c.damaged(fmt.Sprintf("the value of key %.200q at revision %d has changed", v.Key, v.Revision))
 	}
 	if c.changedValuesErr != nil {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"sluice/internal/changed"
 	"sluice/internal/datadir"
 	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/bootstrap"
@@ -101,7 +102,7 @@ func errNoMember(dataDir string) error {
 }
 
 func checkDatabase(ctx context.Context, path string) (database, error) {
-	facts, err := dbcheck.Check(ctx, path, dbcheck.Options{})
+	facts, err := dbcheck.Check(ctx, path, dbcheck.Options{AllowChanged: true})
 	if damage, ok := errors.AsType[*dbcheck.DamageError](err); ok {
 		return database{path: path, damage: damage.Err}, nil
 	}
@@ -192,6 +193,13 @@ func (e *examiner) readMarkers(c bootstrap.Config) {
 		e.changedValuesErr = err
 	} else if e.fence == nil || e.fence.Reason != fence.Repaired { // otherwise the list describes the old database
 		e.changedValues = known
+	}
+	db := e.db
+	if e.received != nil && e.received.sound() {
+		db = *e.received
+	}
+	if db.facts.SumDiffers && len(e.changedValues) == 0 {
+		e.changedValues = []changed.Value{{}}
 	}
 	if path := repair.OldDatabase(c.SnapDir); exists(path) {
 		e.setAside = path

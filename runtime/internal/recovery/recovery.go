@@ -174,6 +174,7 @@ func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
 // Build creates the remaining workers.
 func (w *Workers) Build(stages Stages) {
 	w.stages = stages
+	w.Integrity.FenceUnidentified() // before the scrubber, which then requests a pass
 	w.buildRoles()
 	w.buildScrubber()
 	w.buildRepairs()

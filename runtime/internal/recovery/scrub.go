@@ -10,7 +10,11 @@ import (
 
 func (w *Workers) buildScrubber() {
 	cfg := w.ScrubConfig()
-	cfg.Marker, cfg.BeforeLift = w.Fence.Marker, w.stages.ClearAlarms
+	cfg.Marker = w.Fence.Marker
+	cfg.BeforeLift = func() error {
+		w.Integrity.Confirmed()
+		return w.stages.ClearAlarms()
+	}
 	w.Scrubber = scrub.New(w.env, cfg, scrub.Ports{
 		Call: w.cfg.Network.Call, Draining: w.stages.Draining, Requests: w.stages.Requests,
 		Propose: func(ctx context.Context, token uint64) error {

@@ -230,7 +230,8 @@ func (b *Backend) Seal(ctx context.Context, s Seal) error {
 		panic(fmt.Sprintf("backend: seal at index %d term %d after index %d term %d",
 			s.Index, s.Term, b.last.Index, b.last.Term))
 	}
-	if b.current.ops == 0 && s.ConfState == nil && s.Index == b.last.Index && s.Term == b.last.Term {
+	voidsSum := b.last.Records.Valid && !s.Records.Valid
+	if b.current.ops == 0 && s.ConfState == nil && s.Index == b.last.Index && s.Term == b.last.Term && !voidsSum {
 		b.settle()
 		return b.failure()
 	}

@@ -85,7 +85,10 @@ func (c *copier) copy(src *txn, keys int, size int64) error {
 		c.job.Start()
 		_, err := c.dst.update(func(tx *bolt.Tx) (err error) {
 			p = portion{keys: min(keys, copyKeysMax), bytes: min(size, permitted, copyBytesMax)}
-			return src.file.monitor.guard(func() error { return c.step(src.tree, tx, &p) })
+			if err := src.file.monitor.guard(func() error { return c.step(src.tree, tx, &p) }); err != nil || !c.done {
+				return err
+			}
+			return writeRecordSum(tx, src.recordSum()) // a new sum would vouch for damaged records
 		})
 		if err != nil {
 			return cmp.Or(src.verify(), err) // either file may be the cause

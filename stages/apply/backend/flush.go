@@ -24,6 +24,8 @@ type Seal struct {
 	Index     uint64 // of the last entry whose effects are in; 0 only before the first entry
 	Term      uint64 // of that entry
 	ConfState []byte // JSON for meta/confState if a conf change was applied since the last seal, else nil
+
+	Records RecordSum // of bucket Key after the buffer's changes
 }
 
 // commitYield is after how many changes a commit lets others in, a tenth of a millisecond.
@@ -85,7 +87,7 @@ func (f *file) commit(set []*buffer, keep func(c change) bool, giveWay func()) (
 				return err
 			}
 		}
-		return nil
+		return writeRecordSum(tx, set[len(set)-1].seal.Records)
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 )
 
@@ -13,7 +12,7 @@ const (
 	// freelistFileBytesMin is the least data for which the freelist is stored. Below it, bbolt's walks take about as
 	// long as the commit.
 	freelistFileBytesMin = 32 << 20
-	// freelistSlackPages covers the root and bucket meta, which the commit rewrites.
+	// freelistSlackPages covers the root and buckets cluster and meta, which the commit rewrites.
 	freelistSlackPages = 64
 	pageIDBytes        = 8
 )
@@ -62,6 +61,6 @@ func (b *Backend) commitFreelist() error {
 	}
 	f.db.NoFreelistSync = false // only commits read it, and only the writer commits
 	defer func() { f.db.NoFreelistSync = true }()
-	_, err := f.update(func(*bolt.Tx) error { return nil })
+	_, err := f.update(keepRecordSum)
 	return err
 }

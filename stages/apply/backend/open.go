@@ -67,7 +67,7 @@ func Open(cfg Config) (*Backend, error) {
 		released:     make(chan struct{}),
 		ended:        make(chan struct{}),
 		current:      newBuffer(0),
-		last:         Seal{Index: index, Term: term},
+		last:         Seal{Index: index, Term: term, Records: t.recordSum()},
 		index:        index, term: term,
 		flushedIndex: index, flushedTerm: term,
 		durable: Seal{Index: index, Term: term},

@@ -74,9 +74,10 @@ func (s *Store) NextCompaction() *Compaction {
 }
 
 // CompactionDeletes removes records that Next has named.
-func (s *Store) CompactionDeletes(deletes [][]byte) {
-	for _, key := range deletes {
-		s.w.Delete(backend.Key, key)
+func (s *Store) CompactionDeletes(deletes []Deletion) {
+	for _, d := range deletes {
+		s.w.Delete(backend.Key, d.Key)
+		s.sum -= d.sum
 	}
 	if len(deletes) > 0 {
 		s.metrics.CompactionKeys.Add(float64(len(deletes)))
@@ -89,6 +90,7 @@ func (s *Store) FinishCompaction(c *Compaction) {
 		panicNumbers("finish of a compaction that is not running or not done", c.rev, s.compactions.started)
 	}
 	s.compactions.running = nil
+	s.sum += c.sumCorrection()
 	s.w.Put(backend.Meta, []byte(metaFinished), revision{main: c.rev}.append(nil))
 	if c.hashed {
 		s.keepHash(compactionHash{hash: c.hash, prev: c.prev, rev: c.rev})
@@ -111,6 +113,8 @@ type Compaction struct {
 	scanned  int
 	rewrites rewriteCost
 	done     bool
+
+	indexed, deleted putTally // the puts to delete by the index, and as they were read
 }
 
 // Revision returns the revision up to which c compacts.
@@ -130,13 +134,13 @@ func (c *Compaction) Disturbed() int64 { return c.rewrites.bytes }
 // scanBytes is after how many bytes of records a call of Next ends: some tenths of a millisecond of hashing.
 const scanBytes = 256 << 10
 
-// Next looks at up to recordsMax more records, in order, fewer if they make scanBytes, and returns the keys of those to
+// Next looks at up to recordsMax more records, in order, fewer if they make scanBytes, and returns those to
 // delete. v is any view from the one published with the compaction on; it shows the deletes of earlier calls or not.
 //
 // The hash of the compaction (disk-and-peer.md 10.2) is taken on the way: over the records before they are
 // deleted, those left out that the previous compaction had already made unreachable. Long runs of records that stay are
 // not read, so the reads follow the changes and not the size of the store.
-func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool) {
+func (c *Compaction) Next(v *View, recordsMax int) (deletes []Deletion, done bool) {
 	if v.compactRev < c.rev {
 		panicNumbers("compaction on a view from before it", c.rev, v.compactRev)
 	}
@@ -145,6 +149,7 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 	}
 	if c.tree != nil {
 		c.keep = survivors(c.tree, c.prev, c.rev, c.readAll)
+		c.indexed = supersededPuts(c.tree, c.prev, c.rev)
 		c.tree = nil
 		c.hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 		c.from = revision{}.append(nil)
@@ -168,7 +173,7 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 }
 
 // read goes on until c.scanned is last, bytes is scanBytes, a run can be skipped, or the compaction is done.
-func (c *Compaction) read(v *View, last, bytes int, deletes [][]byte) ([][]byte, int) {
+func (c *Compaction) read(v *View, last, bytes int, deletes []Deletion) ([]Deletion, int) {
 	ended := true
 	v.reader.Scan(backend.Key, c.from, revision{main: c.rev + 1}.append(nil), func(key, value []byte) bool {
 		rev, err := readRevision(key)
@@ -185,7 +190,11 @@ func (c *Compaction) read(v *View, last, bytes int, deletes [][]byte) ([][]byte,
 			c.rewrites.keep(len(value))
 		} else {
 			c.rewrites.remove()
-			deletes = append(deletes, slices.Clone(key))
+			sum := sumOf(key, value)
+			deletes = append(deletes, Deletion{slices.Clone(key), sum})
+			if !rev.deleted() {
+				c.deleted.add(sum)
+			}
 		}
 		if hashed(rev, c.prev, kept || len(c.keep) == 0) {
 			c.hash = crc32.Update(c.hash, castagnoli, key)

@@ -34,6 +34,7 @@ func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (_ *Store, e
 		return nil, backend.Report(r, err)
 	}
 	s.rev = max(s.rev, s.compactRev)
+	s.compareSum(r)
 	s.finishLoad()
 	s.loadedFrom = r
 	return s, nil
@@ -67,12 +68,15 @@ func (s *Store) replay(r backend.Reader) (err error) {
 		}
 		if err == nil {
 			e := entry{main: rev.main, sub: rev.sub}
-			if !rev.deleted() {
+			if rev.deleted() {
+				s.sum += sumOf(key, value)
+			} else {
 				e.create, e.version, e.lease = kv.CreateRevision, kv.Version, kv.Lease
 				e.size, e.sum = uint32(len(value)), sumOf(key, value)
 				if sum, known := written[record{main: e.main, sub: e.sub, sum: e.sum}]; known {
 					e.sum = sum
 				}
+				s.sum += e.sum
 			}
 			err = l.add(kv.Key, e)
 		}

@@ -38,6 +38,7 @@ type Store struct {
 	withheld   bool   // it copies a changed value, so it has no events: watchers read the store, which refuses it
 
 	compactions compactions
+	sum         uint32 // see RecordSum
 
 	// Scratch of Txn.
 	path    []bool

@@ -14,7 +14,11 @@ import (
 
 // Verify reads every record in r and reports the first that is invalid or missing as damage. It makes the same
 // checks as Load, and stops early if ctx ends.
-func Verify(ctx context.Context, r backend.Reader) (err error) {
+func Verify(ctx context.Context, r backend.Reader) error {
+	return verify(ctx, r, func(_, _ []byte) {})
+}
+
+func verify(ctx context.Context, r backend.Reader, visit func(key, value []byte)) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	finished, scheduled, err := compactionRevisions(r)
 	if err != nil {
@@ -35,6 +39,7 @@ func Verify(ctx context.Context, r backend.Reader) (err error) {
 			err = l.add(rev, kv.CreateRevision, kv.Version, compactRev)
 			lineages[id] = l
 		}
+		visit(key, value)
 		return err == nil && ctx.Err() == nil
 	})
 	return cmp.Or(backend.Report(r, err), ctx.Err())

@@ -141,6 +141,7 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 	} else {
 		e.slab, e.valueAt = s.slabs.put(value, false)
 	}
+	s.sum += e.sum
 	s.index(p, i, known, ev.Key, e)
 	s.attach(r.Key, old.lease, kv.Lease)
 	s.events = append(s.events, ev)
@@ -216,7 +217,7 @@ func (s *Store) delete(key []byte, wanted bool, prevs *[][]byte) bool {
 	ev.KV = kv.Append(s.arena.take(kv.Size()))
 	ev.Key = recordKey(ev.KV)
 	n := wire.SizeBytesField(1, len(key))
-	s.write(rev, ev.KV[:n:n])
+	s.sum += sumOf(s.write(rev, ev.KV[:n:n]), ev.KV[:n])
 	s.index(p, i, true, ev.Key, entry{main: rev.main, sub: rev.sub})
 	s.attach(key, old.lease, 0)
 	s.events = append(s.events, ev)

@@ -7,6 +7,10 @@
 //
 // Any other difference between the database and the index, such as a changed key, fences the member on the same
 // condition. It is forgotten after a clean scrub pass or a received snapshot. Only its fence survives a restart.
+//
+// Damage from before a start shows as a mismatch with the database's sum of checksums, which names no value. A member
+// with other voters is then fenced until a scrub pass has decided. A sole voter serves, and reports the mismatch until
+// the operator accepts or replaces the data.
 package integrity
 
 import (
@@ -112,6 +116,10 @@ func (g *Guard) publish(known []changed.Value) {
 		g.env.Conditions.Clear(fileName)
 		return
 	}
+	if known[0].Unidentified() {
+		g.env.Conditions.Report(fileName, unidentifiedCondition())
+		return
+	}
 	more := ""
 	if len(known) > 1 {
 		more = fmt.Sprintf(" and %d more", len(known)-1)
@@ -124,6 +132,10 @@ func (g *Guard) publish(known []changed.Value) {
 func (g *Guard) path() string { return filepath.Join(g.cfg.SnapDir, fileName) }
 
 func (g *Guard) log(v changed.Value) {
+	if v.Unidentified() {
+		g.logUnidentified()
+		return
+	}
 	g.env.Log.Error("a stored value has changed and will not be served", zap.ByteString("key", v.Key),
 		zap.Int64("revision", v.Revision),
 		zap.String("remedy", "repair or replace this member, or overwrite or delete the key and then compact"))
@@ -171,7 +183,7 @@ func (g *Guard) Differs(cause error) {
 	defer g.mu.Unlock()
 	if !g.differs {
 		g.env.Log.Error(differsDetail, zap.Error(cause),
-			zap.String("remedy", "repair or replace this member, or restore a backup; a restart would hide the damage"))
+			zap.String("remedy", "repair or replace this member, or restore a backup"))
 	}
 	g.differs, g.differsAt = true, time.Now()
 	g.publish(g.Known())
@@ -216,6 +228,8 @@ func (g *Guard) adjustFence() {
 	case !ok:
 	case !fenced && replaceable && g.differs:
 		g.cfg.Fence.Raise(fence.Damaged, differsDetail)
+	case !fenced && replaceable && len(known) > 0 && known[0].Unidentified():
+		g.cfg.Fence.Raise(fence.Disputed, unidentifiedDetail)
 	case !fenced && replaceable && len(known) > 0:
 		g.cfg.Fence.Raise(fence.Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
 	case ours && len(known) == 0 && !g.differs:
@@ -245,7 +259,9 @@ func (g *Guard) Run(ctx context.Context, check func(changed.Value) error, healed
 // review forgets the values that pass check, and reports whether they were the last ones.
 func (g *Guard) review(check func(changed.Value) error) (healed bool) {
 	// check calls Found, so it runs without mu.
-	passed := slices.DeleteFunc(slices.Clone(g.Known()), func(v changed.Value) bool { return check(v) != nil })
+	passed := slices.DeleteFunc(slices.Clone(g.Known()), func(v changed.Value) bool {
+		return v.Unidentified() || check(v) != nil
+	})
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(passed) > 0 || g.unsaved {

@@ -1,0 +1,87 @@
+package mvcc
+
+import (
+	"context"
+
+	"sluice/internal/changed"
+	"sluice/stages/apply/backend"
+)
+
+// The index's checksums are computed from the file at each start, so they cannot show damage from before it. The Store
+// therefore keeps the sum, modulo 2^32, of the checksums of all records in the backend, tombstones included. It is
+// committed with the records, and Load compares it. A mismatch does not say which record has changed.
+
+// RecordSum returns the sum to commit with everything written so far. There is none while changed values are known:
+// their list takes its place, so that deleting the list accepts them.
+func (s *Store) RecordSum() backend.RecordSum {
+	if len(s.observer.Known()) > 0 {
+		return backend.RecordSum{}
+	}
+	return backend.RecordSum{Value: s.sum, Valid: true}
+}
+
+// compareSum tells the observer whether the loaded records have the sum that r has stored.
+func (s *Store) compareSum(r backend.Reader) {
+	auditor, ok := s.observer.(changed.Auditor)
+	if stored := backend.StoredRecordSum(r); ok && stored.Valid {
+		auditor.Summed(stored.Value, s.sum)
+	}
+}
+
+// VerifyWithSum is Verify for a file without a running member. It also reports whether the records differ from the
+// stored sum.
+func VerifyWithSum(ctx context.Context, r backend.Reader) (differs bool, err error) {
+	var sum uint32
+	if err := verify(ctx, r, func(key, value []byte) { sum += sumOf(key, value) }); err != nil {
+		return false, err
+	}
+	stored := backend.StoredRecordSum(r)
+	return stored.Valid && stored.Value != sum, nil
+}
+
+// Deletion is a record that a compaction removes.
+type Deletion struct {
+	Key []byte // in the backend
+	sum uint32 // of the bytes that were read
+}
+
+// putTally counts puts and adds up their checksums.
+type putTally struct {
+	count int
+	sum   uint32
+}
+
+func (t *putTally) add(sum uint32) { t.count, t.sum = t.count+1, t.sum+sum }
+
+// supersededPuts tallies the puts in the index that a compaction at rev forgets, but not the one at prev.
+func supersededPuts(tree *tree, prev, rev int64) (t putTally) {
+	tree.Ascend(func(it item) bool {
+		p := it.page
+		if len(p.pasts) == 0 && len(p.edits) == 0 {
+			return true
+		}
+		for i := range p.ents {
+			past := p.past(i)
+			if len(past) == 0 {
+				continue
+			}
+			for _, r := range past[p.unreachable(i, prev):p.unreachable(i, rev)] {
+				if !r.deleted() {
+					t.add(r.sum)
+				}
+			}
+		}
+		return true
+	})
+	return t
+}
+
+// sumCorrection returns what the sum lacks after the deletes of c. It is not zero if a deleted value had changed: the
+// sum holds its original checksum, and the damage is gone now. The index's puts are a subset of the deleted ones, which
+// may include some that another program's compaction has left.
+func (c *Compaction) sumCorrection() uint32 {
+	if c.deleted.count != c.indexed.count {
+		return 0
+	}
+	return c.deleted.sum - c.indexed.sum
+}
