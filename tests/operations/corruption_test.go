@@ -25,6 +25,7 @@ func corruptCluster(t *testing.T) (*process.Cluster, *process.Daemon) {
 	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "original value")))
 	expectKeyState(t, c, keyState(t, d))
 	check(t, d.Stop())
+	voidSum(t, d)
 	path := filepath.Join(d.Dir, "member/snap/db")
 	db, err := os.ReadFile(path)
 	check(t, err)

@@ -31,10 +31,11 @@ func addFlags(flag string, members ...*process.Daemon) {
 	}
 }
 
-// stopAndDamage stops d and changes one letter of a value.
+// stopAndDamage stops d and changes one letter of a value, unnoticed by its next start.
 func (c *repairCluster) stopAndDamage(d *process.Daemon) {
 	c.t.Helper()
 	check(c.t, d.Stop())
+	voidSum(c.t, d)
 	c.damage(d, changeValue)
 }
 
@@ -133,6 +134,7 @@ func TestSoundMembersOutlastADamagedPeerInTheInitialCheck(t *testing.T) {
 	c := newRepairCluster(t, initialCheck).start()
 	c.Kill()
 	damaged := c.Members[0]
+	voidSum(t, damaged)
 	c.damage(damaged, changeValue)
 	check(t, damaged.Spawn())
 	awaitFencePage(t, damaged.Peer+"/members", "", 200, damaged.Client)
@@ -152,6 +154,7 @@ func TestUndecidedMemberGivesADamagedPeerNoQuorumWithoutAutoRepair(t *testing.T)
 	c := newRepairCluster(t, initialCheck, "--auto-repair=false").start()
 	damaged, sound := c.Members[0], c.Members[1]
 	c.Kill()
+	voidSum(t, damaged)
 	c.damage(damaged, changeValue)
 	check(t, damaged.Spawn())
 	awaitFencePage(t, damaged.Peer+"/members", "", 200, damaged.Client)

@@ -3,6 +3,7 @@ package operations
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	bolt "go.etcd.io/bbolt"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
@@ -33,6 +35,15 @@ func replaceInFile(t *testing.T, path, old, with string) {
 		t.Fatalf("%q is not in %s", old, path)
 	}
 	check(t, os.WriteFile(path, bytes.ReplaceAll(data, []byte(old), []byte(with)), 0o600))
+}
+
+// voidSum commits to a stopped member's database as another program would. Only a comparison with its peers can then
+// show a changed value.
+func voidSum(t *testing.T, d *process.Daemon) {
+	t.Helper()
+	db, err := bolt.Open(databaseOf(d), 0o600, &bolt.Options{NoFreelistSync: true})
+	check(t, err)
+	check(t, errors.Join(db.Update(func(*bolt.Tx) error { return nil }), db.Close()))
 }
 
 func doctorOf(t *testing.T, d *process.Daemon) (string, error) {
