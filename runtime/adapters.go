@@ -97,6 +97,9 @@ func (e applyOut) Leases(ctx context.Context, changes []apply.LeaseChange) error
 		out[i] = expire.Change{
 			Kind: changeKinds[c.Kind], ID: c.ID, TTL: c.TTL, Remaining: c.Remaining, Leads: c.Leading, Term: c.Term,
 		}
+		if c.PreviousTerm > e.m.foreignTerm {
+			out[i].PreviousTerm = c.PreviousTerm
+		}
 		if c.Kind == apply.LeaseLeading && c.Leading && e.m.versions != nil { // a Stepped member has none
 			e.m.versions.Elected()
 		}

@@ -97,6 +97,8 @@ type Config struct {
 	LeaseCheckpoint        bool // feature gates of these names
 	LeaseCheckpointPersist bool // no effect: checkpoints are always persisted
 	PriorityRequest        bool
+	// NoLeaseCheckpoints turns off the checkpoints that long leases get without LeaseCheckpoint.
+	NoLeaseCheckpoints bool
 
 	Settings         *settings.Registry // gets what can be changed while the member runs; nil is an own one
 	Mailboxes        Mailboxes

@@ -56,6 +56,8 @@ type Member struct {
 	meters  meters
 	tokens  auth.Tokens
 	started time.Time
+	// foreignTerm is the last term whose lease checkpoints must not be trusted; see historyInterrupted.
+	foreignTerm uint64
 
 	// The stages, fixed at New, in the order in which they start.
 	backend   *backend.Backend
@@ -325,6 +327,7 @@ func (m *Member) buildReaders(view *apply.View, adjust func(*watch.Config)) {
 		In: m.expireIn.Receiver(), Self: m.expireIn.Sender(mailbox.Wait), Out: expireOut{m}, Standing: standing{m},
 		ElectionTimeout: m.cfg.Election, RequestTimeout: m.cfg.requestTimeout(), RevokeRate: m.cfg.RevokesPerSecond,
 		Checkpoint: m.cfg.LeaseCheckpoint, Metrics: expireMetrics(m.cfg.Metrics), Meter: m.meters.expire,
+		DefaultCheckpoints: !m.cfg.NoLeaseCheckpoints, Mixed: m.etcdVotes,
 		Trail: m.meters.trails.Expire, Leases: m.meters.trails.Leases, Now: m.meters.clock,
 	})
 }

@@ -65,6 +65,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 
 // open is one attempt to build a member from its data directory. A failed attempt leaves the directory closed.
 func open(ctx context.Context, cfg Config) (*Member, error) {
+	interrupted := cfg.historyInterrupted()
 	m, err := openStorage(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -79,6 +80,9 @@ func open(ctx context.Context, cfg Config) (*Member, error) {
 		if m, err = openStorage(ctx, cfg); err != nil {
 			return nil, err
 		}
+	}
+	if interrupted {
+		m.foreignTerm = m.boot.HardState.Term
 	}
 	if err = m.build(); err == nil && cfg.Auto != nil {
 		err = m.cfg.self(m.boot.ClusterID, m.Tables().Members).CheckNotCloned(ctx)

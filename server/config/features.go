@@ -53,6 +53,12 @@ func (f FeatureGates) Enabled(name string) bool {
 	panic(fmt.Sprintf("config: unknown feature gate %q", name))
 }
 
+// Given reports whether the gate called name was set by its name, to either value.
+func (f FeatureGates) Given(name string) bool {
+	_, given := f.given[name]
+	return given
+}
+
 // All returns every gate, sorted by name.
 func (f FeatureGates) All() []Gate { return slices.Clone(f.gates) }
 

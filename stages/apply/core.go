@@ -119,6 +119,7 @@ func (c *core) step(e *raftpb.Entry, req *wire.Request, o *outcome) (kind Kind, 
 	if !normal || !brief(req) {
 		c.long()
 	}
+	previousTerm := c.term
 	c.index, c.term = index, e.GetTerm()
 	switch {
 	case e.GetType() == raftpb.EntryConfChange:
@@ -127,7 +128,7 @@ func (c *core) step(e *raftpb.Entry, req *wire.Request, o *outcome) (kind Kind, 
 		panic(fmt.Sprintf("apply: entry %d of type %s: unknown entry type; must be either EntryNormal or "+
 			"EntryConfChange", index, e.GetType()))
 	case !normal:
-		c.firstOfTerm(o)
+		c.firstOfTerm(previousTerm, o)
 		return KindNone, nil
 	}
 	res := wire.Result{ID: req.ID, Index: index, Term: c.term}
@@ -163,13 +164,13 @@ func ranged(op wire.RequestOp) bool {
 
 // firstOfTerm is an empty entry: the first that a leader proposes, and what raft leaves of a conf change that
 // it refused. Only the former counts.
-func (c *core) firstOfTerm(o *outcome) {
+func (c *core) firstOfTerm(previous uint64, o *outcome) {
 	if c.term <= c.ledTerm {
 		return
 	}
 	c.ledTerm = c.term
 	o.leases = append(o.leases, LeaseChange{
-		Kind: LeaseLeading, Leading: c.leaderTerm() == c.term, Term: c.term,
+		Kind: LeaseLeading, Leading: c.leaderTerm() == c.term, Term: c.term, PreviousTerm: previous,
 	})
 }
 

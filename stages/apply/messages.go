@@ -51,7 +51,7 @@ const (
 	LeaseGranted                             // ID, TTL, Remaining
 	LeaseRevoked                             // ID
 	LeaseCheckpointed                        // ID, Remaining
-	LeaseLeading                             // Leading, Term
+	LeaseLeading                             // Leading, Term, PreviousTerm
 )
 
 // LeaseChange is one message to expire.
@@ -59,10 +59,12 @@ type LeaseChange struct {
 	Kind      LeaseChangeKind
 	ID        int64
 	TTL       int64 // granted, seconds
-	Remaining int64 // seconds at the last checkpoint, 0 for the full TTL
+	Remaining int64 // of the last checkpoint, 0 for the full TTL
 	// Leading is sent when the first entry of a term is applied: whether this member leads in Term.
 	Leading bool
 	Term    uint64
+
+	PreviousTerm uint64 // of the entry before the first one of Term
 }
 
 // Out is where apply's output goes. What takes a context may wait, the rest never does.

@@ -25,15 +25,20 @@ const (
 type lease struct {
 	id       int64
 	ttl      int64 // granted, seconds
-	recorded int64 // remaining seconds at the last checkpoint applied; 0: the whole TTL
+	recorded int64 // the last checkpoint applied: remaining seconds or a stamp; 0: the whole TTL
 	expiry   int64 // forever while this member does not lead
-	since    int64 // last renewal or checkpoint
 	sentAt   int64 // when the revocation left; monotonic
 	slots    [orders]slot
 	phase    phase
 	dead     bool // revoked: lists may still hold it
 
-	inFlight bool     // a checkpoint has left, and may still be applied
+	renewed      bool  // since its last checkpoint, under this leader
+	outdated     bool  // it has a stamp that this leader does not trust
+	checkpointAt int64 // when the next one is due
+	inFlight     int64 // the last checkpoint that has left, while it may still be applied; else 0
+	clearsSent   int32 // requests to take checkpoints back that may still be applied
+	clearsBefore int32 // those of them that have left before inFlight
+
 	clearing bool     // checkpoints are being taken back for a renewal
 	clearAt  int64    // when that was asked for, monotonic; 0: not yet
 	renewals []*reply // that wait for clearing
@@ -43,10 +48,12 @@ type lease struct {
 // settings are the core's limits, all but revokeRate fixed; times in nanoseconds.
 type settings struct {
 	electionTimeout    int64
-	requestTimeout     int64 // after which what has not come back is sent again
-	revokeRate         int64 // leases per second, at least 1
-	checkpoint         bool
-	checkpointInterval int64
+	requestTimeout     int64       // after which what has not come back is sent again
+	revokeRate         int64       // leases per second, at least 1
+	checkpoint         bool        // as etcd writes them
+	stamping           bool        // checkpoints are stamped instead; see core_checkpoint.go
+	checkpointInterval int64       // the longest
+	mixed              func() bool // a voter runs etcd; only called while stamping
 }
 
 // core is the state machine of the stage: no goroutine, channel or clock. Answers are appended to out. Its methods
@@ -57,6 +64,10 @@ type core struct {
 	leases  map[int64]*lease
 	leading bool
 	term    uint64 // in which it leads
+
+	promoted int64 // when it began to lead
+	stampAt  int64 // no stamped checkpoint leaves before it
+	outdated int   // leases whose stamps must be taken back first
 
 	expiries    heap
 	checkpoints heap
@@ -149,7 +160,7 @@ func (c *core) change(now int64, ch *Change) {
 		c.checkpointed(now, ch.ID, ch.Remaining)
 	case Leading:
 		if ch.Leads {
-			c.promote(now, ch.Term)
+			c.promote(now, ch.Term, ch.PreviousTerm)
 		} else {
 			c.demote()
 		}
@@ -206,13 +217,11 @@ func later(t, seconds int64) int64 {
 
 // extend sets a lease's expiry, as of now.
 func (c *core) extend(l *lease, now, expiry int64) {
-	l.expiry, l.since = expiry, now
+	l.expiry = expiry
 	if s := &l.slots[byExpiry]; s.pos == 0 || expiry < s.key {
 		c.expiries.push(l, expiry)
 	}
-	if c.checkpoint && l.slots[byCheckpoint].pos == 0 && expiry-now > c.checkpointInterval {
-		c.checkpoints.push(l, now+c.checkpointInterval)
-	}
+	c.plan(l, now)
 }
 
 func (c *core) revoked(id int64) {
@@ -228,6 +237,7 @@ func (c *core) forget(l *lease, err error) {
 		c.overdue--
 	}
 	l.dead = true
+	c.dropOutdated(l)
 	c.expiries.remove(l)
 	c.checkpoints.remove(l)
 	c.answerAll(l.renewals, answer{err: err})
@@ -236,19 +246,21 @@ func (c *core) forget(l *lease, err error) {
 }
 
 // promote makes this member the one that decides. Every lease gets what is left of it as the replicated state
-// knows, and two election timeouts: one is not enough when followers may forget a dead leader at once. A lease
-// that has run out under this member's own leadership stays due when the member follows itself: nobody else
-// can have renewed it in between.
-func (c *core) promote(now int64, term uint64) {
-	again := c.leading
-	c.leading, c.term = true, term
+// knows: see inherit. A lease that has run out under this member's own leadership stays due when the member follows
+// itself: nobody else can have renewed it in between.
+func (c *core) promote(now int64, term, previous uint64) {
+	again, newTerm, trusted := c.leading, term != c.term, c.stampsCurrent(term, previous)
+	c.leading, c.term, c.promoted, c.stampAt = true, term, now, now
 	ls := make([]*lease, 0, len(c.leases))
 	for _, l := range c.leases {
+		if newTerm { // what an earlier term has sent is applied or lost by now
+			l.inFlight, l.clearsSent, l.clearsBefore, l.clearAt = 0, 0, 0, 0
+		}
+		c.dropOutdated(l)
 		if again && l.phase != alive {
 			continue
 		}
-		l.expiry = later(now, l.fromRecord())
-		l.expiry = min(l.expiry, forever-1-2*c.electionTimeout) + 2*c.electionTimeout
+		l.expiry, l.renewed = c.inherit(l, now, trusted && !l.clearing), false
 		ls = append(ls, l)
 	}
 	slices.SortFunc(ls, func(a, b *lease) int {
@@ -261,6 +273,7 @@ func (c *core) promote(now int64, term uint64) {
 			l.expiry = max(l.expiry, later(ls[i-perSecond].expiry, 1))
 		}
 		c.extend(l, now, l.expiry)
+		c.adoptStamp(l, now, trusted)
 	}
 }
 
@@ -276,13 +289,16 @@ func (c *core) demote() {
 		l := c.leases[id]
 		c.answerAll(l.renewals, answer{err: ErrNotPrimary})
 		c.answerAll(l.waiters, answer{err: ErrNotPrimary})
-		*l = lease{id: l.id, ttl: l.ttl, recorded: l.recorded, expiry: forever}
+		*l = lease{ // a fenced leader can resume in the same term, in which its requests may still be applied
+			id: l.id, ttl: l.ttl, recorded: l.recorded, expiry: forever,
+			inFlight: l.inFlight, clearsSent: l.clearsSent, clearsBefore: l.clearsBefore,
+		}
 	}
 	for _, m := range c.parked {
 		c.answer(m.reply, answer{err: ErrNotPrimary})
 	}
 	c.due, c.left, c.clears, c.parked, c.confirm = nil, nil, nil, nil, false
-	c.overdue = 0
+	c.overdue, c.outdated = 0, 0
 }
 
 func (c *core) timeToLive(now int64, fresh bool, m timeToLiveMsg) {

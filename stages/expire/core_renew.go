@@ -38,15 +38,13 @@ func (c *core) renew(now int64, fresh bool, m renewMsg) {
 		}
 		// A later leader must not find the old remaining time: the answer waits until it is taken back.
 		l.renewals = keep(l.renewals, m.reply)
-		if !l.clearing {
-			l.clearing, l.clearAt = true, 0
-			c.clears = append(c.clears, l)
-		}
+		c.takeBack(l)
 	}
 }
 
-// renewBurst renews leases up to the first that renew would refuse or keep. Those behind it are left alone: their
-// answers would wait for its own, and the client counts from the answer.
+// renewBurst renews leases up to the first that renew would refuse or keep. Those behind it are not answered: their
+// answers would wait for its own, and the client counts from the answer. Their checkpoints are taken back already, so
+// that their renewals share one commit.
 func (c *core) renewBurst(now int64, fresh bool, m burstMsg) {
 	ttls := make([]int64, 0, len(m.ids))
 	for _, id := range m.ids {
@@ -58,17 +56,26 @@ func (c *core) renewBurst(now int64, fresh bool, m burstMsg) {
 		c.lengthen(l, now)
 		ttls = append(ttls, l.ttl)
 	}
+	for _, id := range m.ids[len(ttls):] {
+		if l := c.leases[id]; c.leading && l != nil && l.lives(now) && !l.unrecorded() {
+			c.lengthen(l, now) // or it would get another checkpoint
+			c.takeBack(l)
+		}
+	}
 	c.answer(m.reply, answer{ttls: ttls})
 }
 
 func (l *lease) lives(now int64) bool { return l.phase == alive && now < l.expiry }
 
 // unrecorded says that no checkpoint can shorten the lease.
-func (l *lease) unrecorded() bool { return l.recorded == 0 && !l.inFlight && !l.clearing }
+func (l *lease) unrecorded() bool { return l.recorded == 0 && l.inFlight == 0 && !l.clearing }
 
 // lengthen gives a lease its whole TTL again, as of now. What a change of leader has added to it stays: for as long as
 // the leader before does not know that it is none any more, it too renews leases, and counts from later.
-func (c *core) lengthen(l *lease, now int64) { c.extend(l, now, max(l.expiry, later(now, l.ttl))) }
+func (c *core) lengthen(l *lease, now int64) {
+	l.renewed = true
+	c.extend(l, now, max(l.expiry, later(now, l.ttl)))
+}
 
 // keep appends r, and forgets callers that no longer wait before the list grows.
 func keep(rs []*reply, r *reply) []*reply {
@@ -83,35 +90,6 @@ func keep(rs []*reply, r *reply) []*reply {
 		rs = kept
 	}
 	return append(rs, r)
-}
-
-// checkpointed: a checkpoint of the lease was applied, or taken back.
-func (c *core) checkpointed(now, id, seconds int64) {
-	l := c.leases[id]
-	if l == nil {
-		return
-	}
-	l.recorded = seconds
-	if seconds > 0 {
-		if c.leading && !l.inFlight && !l.clearing {
-			// Sent under an earlier leadership: what was renewed since must not be cut short by it.
-			l.clearing, l.clearAt = true, 0
-			c.clears = append(c.clears, l)
-		}
-		l.inFlight = false
-		return
-	}
-	if !l.clearing {
-		return
-	}
-	l.clearing, l.inFlight = false, false
-	if l.lives(now) {
-		c.lengthen(l, now) // the client counts from the answer
-		c.answerAll(l.renewals, answer{granted: l.ttl})
-	} else {
-		l.waiters = append(l.waiters, l.renewals...)
-	}
-	l.renewals = nil
 }
 
 // barrier takes the outcome of a read barrier. What waits for it goes on; if the barrier took so long that

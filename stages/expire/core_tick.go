@@ -1,8 +1,5 @@
 package expire
 
-// checkpointsMax is how many checkpoints leave together.
-const checkpointsMax = 1000
-
 // tick moves leases that have run out to due, and revocations that have not come back in time as well.
 func (c *core) tick(now int64, fresh bool) {
 	c.credit = min(c.credit+(now-c.ticked), second)
@@ -90,62 +87,4 @@ func (c *core) sent(now int64, n int) {
 	}
 	c.due = c.due[n:]
 	c.credit -= int64(n) * second / c.revokeRate
-}
-
-// records returns the checkpoints to send now, those to take back first, appended to cps. They stay wanted
-// until recordsSent.
-func (c *core) records(now int64, fresh bool, cps []Checkpoint) []Checkpoint {
-	if !c.leading || !c.trusted(now, fresh) {
-		return cps
-	}
-	kept := c.clears[:0]
-	for _, l := range c.clears {
-		if l.dead || !l.clearing {
-			continue
-		}
-		kept = append(kept, l)
-		if len(cps) < checkpointsMax && (l.clearAt == 0 || c.clock.monotonic(now)-l.clearAt >= c.requestTimeout) {
-			cps = append(cps, Checkpoint{ID: l.id})
-		}
-	}
-	clear(c.clears[len(kept):])
-	c.clears = kept
-	for l := c.checkpoints.top(now); l != nil && len(cps) < checkpointsMax; l = c.checkpoints.top(now) {
-		if at := l.since + c.checkpointInterval; at > now || l.clearing { // renewed since, or just now
-			c.checkpoints.push(l, max(at, now+1))
-			continue
-		}
-		c.checkpoints.remove(l)
-		seconds := (l.expiry - now + second - 1) / second
-		if seconds > 0 && seconds < l.ttl {
-			cps = append(cps, Checkpoint{ID: l.id, Remaining: seconds})
-		} else {
-			c.again(l, now, now)
-		}
-	}
-	return cps
-}
-
-// recordsSent says that cps, from the last call of records, have left, or that they were refused.
-func (c *core) recordsSent(now int64, cps []Checkpoint, accepted bool) {
-	for _, cp := range cps {
-		l := c.leases[cp.ID]
-		switch {
-		case cp.Remaining == 0 && accepted:
-			l.clearAt = max(c.clock.monotonic(now), 1)
-		case cp.Remaining > 0 && accepted:
-			l.inFlight = true
-			c.again(l, now, now)
-		case cp.Remaining > 0:
-			c.checkpoints.push(l, now+second)
-		}
-	}
-}
-
-// again plans a lease's next checkpoint, an interval after since, if enough of it will be left then.
-func (c *core) again(l *lease, now, since int64) {
-	l.since = since
-	if l.expiry-now > c.checkpointInterval {
-		c.checkpoints.push(l, now+c.checkpointInterval)
-	}
 }

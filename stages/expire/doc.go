@@ -23,7 +23,8 @@
 //
 // Decisions: when the tick is stale, renewals are kept inside the stage and one read barrier, made by the
 // confirmer, serves all of them; if it fails they are answered with ErrNotPrimary. After a change of leader
-// expiries are spread so that in no second more than three quarters of the revocation rate run out.
+// expiries are spread so that in no second more than three quarters of the revocation rate run out. By default,
+// long leases get checkpoints that etcd ignores (core_checkpoint.go).
 //
 // Rule: design.md section 5; contract/client-api.md section 8.
 package expire

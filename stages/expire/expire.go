@@ -46,6 +46,11 @@ type Config struct {
 	// CheckpointInterval (0 means 5m) is recorded once per interval.
 	Checkpoint         bool
 	CheckpointInterval time.Duration
+	// DefaultCheckpoints applies without Checkpoint. It records leases of 20 s or more, at least once per
+	// CheckpointInterval, in a form that is safe across a rollback. They pause while Mixed, which may be nil, reports a
+	// voter that runs etcd.
+	DefaultCheckpoints bool
+	Mixed              func() bool
 
 	Now     func() int64 // monotonic nanoseconds; nil means tracing.Clock
 	Metrics Metrics
@@ -97,6 +102,9 @@ func New(cfg Config) *Stage {
 	if cfg.CheckpointInterval <= 0 {
 		cfg.CheckpointInterval = checkpointIntervalDefault
 	}
+	if cfg.Mixed == nil {
+		cfg.Mixed = func() bool { return false }
+	}
 	if cfg.Now == nil {
 		cfg.Now = tracing.Clock
 	}
@@ -109,6 +117,7 @@ func New(cfg Config) *Stage {
 	s.core = newCore(settings{
 		electionTimeout: int64(cfg.ElectionTimeout), requestTimeout: int64(cfg.RequestTimeout),
 		revokeRate: int64(cfg.RevokeRate), checkpoint: cfg.Checkpoint, checkpointInterval: int64(cfg.CheckpointInterval),
+		stamping: cfg.DefaultCheckpoints && !cfg.Checkpoint, mixed: cfg.Mixed,
 	}, cfg.Now())
 	s.confirmer = &Confirmer{stage: s, jobs: make(chan struct{}, 1)}
 	return s

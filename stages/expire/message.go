@@ -22,7 +22,7 @@ const (
 	Granted                        // ID, TTL, Remaining
 	Revoked                        // ID
 	Checkpointed                   // ID, Remaining
-	Leading                        // Leads, Term
+	Leading                        // Leads, Term, PreviousTerm
 )
 
 // Change is one change that apply has made, in log order.
@@ -30,15 +30,17 @@ type Change struct {
 	Kind      ChangeKind
 	ID        int64
 	TTL       int64 // seconds, as granted
-	Remaining int64 // seconds at the last checkpoint; 0: the whole TTL
+	Remaining int64 // of the last checkpoint; 0: the whole TTL
 	Leads     bool  // this member leads in Term
 	Term      uint64
+	// PreviousTerm is that of the log entry before the first one of Term. With 0, no default checkpoint is trusted.
+	PreviousTerm uint64
 }
 
 // Checkpoint is the remaining TTL of a lease, for a leader to come. Remaining 0 takes the last one back.
 type Checkpoint struct {
 	ID        int64
-	Remaining int64 // seconds
+	Remaining int64 // seconds, or negative for a default checkpoint, which other programs ignore
 }
 
 // Inbound is what the stage's mailbox carries. The methods of Stage make all of its kinds.

@@ -47,6 +47,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		InitialCorruptCheck: c.FeatureGates.Enabled(config.GateInitialCorruptCheck),
 		CorruptCheck:        c.CorruptCheckTime, CompactHashCheck: compactHashCheck(c),
 		LeaseCheckpoint:        c.FeatureGates.Enabled(config.GateLeaseCheckpoint),
+		NoLeaseCheckpoints:     c.FeatureGates.Given(config.GateLeaseCheckpoint),
 		LeaseCheckpointPersist: c.FeatureGates.Enabled(config.GateLeaseCheckpointPersist),
 		PriorityRequest:        c.FeatureGates.Enabled(config.GatePriorityRequest),
 		Mailboxes:              stageMailboxes(c.Mailboxes),

@@ -31,7 +31,8 @@ var Gates = []Gate{
 	},
 	{
 		Name: "LeaseCheckpoint", Stage: "ALPHA",
-		Help: "The leader replicates remaining lease TTLs, so that elections do not reset them.",
+		Help: "Unless this gate is given, leases of 20 s or more keep their remaining time across elections. " +
+			"With true, only those of over 5 minutes do, as in etcd. With false, every election resets all leases.",
 	},
 	{
 		Name: "LeaseCheckpointPersist", Stage: "ALPHA",

@@ -1,0 +1,214 @@
+package expire
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+const modelTick = second / 10
+
+// leaders is a series of leaders on one log. Entries are applied late, and those of a deposed leader may be lost.
+type leaders struct {
+	t        *testing.T
+	rng      *rand.Rand
+	core     *core
+	now      int64
+	term     uint64
+	ttls     map[int64]int64
+	recorded map[int64]int64
+	earliest map[int64]int64 // a TTL after the last acknowledged renewal
+	waiting  map[*reply]int64
+	queue    [][]Checkpoint
+	stalled  bool // no entry is applied
+	lossy    bool
+
+	entries, checkpoints int
+}
+
+func newLeaders(t *testing.T, seed uint64, ttls ...int64) *leaders {
+	m := &leaders{
+		t: t, rng: rand.New(rand.NewPCG(seed, 0)), term: 1,
+		ttls: map[int64]int64{}, recorded: map[int64]int64{}, earliest: map[int64]int64{},
+	}
+	for i, ttl := range ttls {
+		m.ttls[int64(i+1)], m.earliest[int64(i+1)] = ttl, ttl*second
+	}
+	m.elect()
+	return m
+}
+
+// depose commits a prefix of the leader's entries.
+func (m *leaders) depose() {
+	for _, entry := range m.queue[:m.rng.IntN(len(m.queue)+1)] {
+		for _, cp := range entry {
+			m.recorded[cp.ID] = cp.Remaining
+		}
+	}
+	m.queue, m.waiting = nil, map[*reply]int64{}
+	m.term++
+}
+
+func (m *leaders) elect() {
+	m.depose()
+	m.core = newCore(settings{
+		electionTimeout: second, requestTimeout: 7 * second, revokeRate: 1 << 20,
+		stamping: true, checkpointInterval: 300 * second, mixed: func() bool { return false },
+	}, m.now)
+	for id, ttl := range m.ttls {
+		m.core.change(m.now, &Change{Kind: Granted, ID: id, TTL: ttl, Remaining: m.recorded[id]})
+	}
+	m.core.change(m.now, &Change{Kind: Leading, Leads: true, Term: m.term, PreviousTerm: m.term - 1})
+	m.send()
+}
+
+// electEtcd has a leader without checkpoints renew every lease, before this release leads again.
+func (m *leaders) electEtcd() {
+	m.depose()
+	for id, ttl := range m.ttls {
+		if m.recorded[id] > 0 {
+			m.t.Fatalf("etcd would renew lease %d to %d s", id, m.recorded[id])
+		}
+		m.earliest[id] = m.now + ttl*second
+	}
+	m.elect()
+}
+
+func (m *leaders) renew(id int64) {
+	r := &reply{}
+	m.waiting[r] = id
+	m.core.step(m.now, true, renewMsg{id, r})
+	m.send()
+}
+
+// send plays the shell.
+func (m *leaders) send() {
+	for _, a := range m.core.out.answers {
+		if id := m.waiting[a.reply]; a.granted > 0 {
+			m.earliest[id] = m.now + m.ttls[id]*second
+		}
+		delete(m.waiting, a.reply)
+	}
+	m.core.out.answers = nil
+	if cps := m.core.records(m.now, true, nil); len(cps) > 0 {
+		m.core.recordsSent(m.now, cps, true)
+		m.entries, m.checkpoints = m.entries+1, m.checkpoints+len(cps)
+		if !m.lossy || m.rng.IntN(5) > 0 {
+			m.queue = append(m.queue, cps)
+		}
+	}
+}
+
+// run advances time, applies at most one entry per tick, and ends the leases that have run out.
+func (m *leaders) run(duration int64) {
+	for end := m.now + duration; m.now < end; {
+		m.now += modelTick
+		if len(m.queue) > 0 && !m.stalled {
+			for _, cp := range m.queue[0] {
+				m.recorded[cp.ID] = cp.Remaining
+				m.core.change(m.now, &Change{Kind: Checkpointed, ID: cp.ID, Remaining: cp.Remaining})
+			}
+			m.queue = m.queue[1:]
+		}
+		m.core.tick(m.now, true)
+		ids := m.core.revocations(m.now, true, nil)
+		m.core.sent(m.now, len(ids))
+		for _, id := range ids {
+			if m.now < m.earliest[id] {
+				m.t.Fatalf("lease %d ends %d ms early", id, (m.earliest[id]-m.now)/1e6)
+			}
+			delete(m.ttls, id)
+			m.core.change(m.now, &Change{Kind: Revoked, ID: id})
+		}
+		m.send()
+	}
+}
+
+func TestNoSeriesOfLeadersEndsALeaseEarly(t *testing.T) {
+	for seed := range uint64(2000) {
+		m := newLeaders(t, seed, 5, 20, 60, 200)
+		m.lossy = seed%2 == 0
+		for range 100 {
+			switch n := m.rng.IntN(40); {
+			case n == 0:
+				m.electEtcd()
+			case n < 4:
+				m.elect()
+			case n < 6: // a fence is raised and lifted
+				m.core.change(m.now, &Change{Kind: Leading, Term: m.term})
+				m.core.change(m.now, &Change{Kind: Leading, Leads: true, Term: m.term, PreviousTerm: m.term - 1})
+			case n < 11:
+				m.stalled = !m.stalled
+			case n < 22:
+				m.renew(1 + m.rng.Int64N(4))
+			default:
+				m.run(modelTick << m.rng.IntN(8))
+			}
+		}
+		m.stalled, m.lossy = false, false
+		if m.run(230 * second); len(m.ttls) > 0 || len(m.waiting) > 0 {
+			t.Fatalf("seed %d: leases %v and %d renewals are left", seed, m.ttls, len(m.waiting))
+		}
+	}
+}
+
+func TestLongLeaseEndsHoweverOftenLeadersChange(t *testing.T) {
+	for _, c := range []struct{ ttl, leadership, most int64 }{
+		{20, 6, 30}, {20, 3, 36}, {3600, 3, 7200}, {3600, 60, 7200}, {3600, 1000, 4500},
+	} {
+		m := newLeaders(t, 1, c.ttl)
+		for len(m.ttls) > 0 && m.now < c.most*second {
+			m.run(min(c.leadership*second, c.most*second-m.now))
+			m.run(2 * modelTick) // a checkpoint that is due just now gets applied
+			m.elect()
+		}
+		if len(m.ttls) > 0 {
+			t.Errorf("a lease of %d s has outlived %d s of leaderships of %d s", c.ttl, c.most, c.leadership)
+		}
+	}
+}
+
+func TestRenewedAndShortLeasesCauseNoEntries(t *testing.T) {
+	m := newLeaders(t, 1, 60, longTTL-1)
+	for range 20 {
+		m.renew(1)
+		m.run(30 * second)
+	}
+	if m.entries > 0 {
+		t.Errorf("%d entries were written", m.entries)
+	}
+}
+
+func TestCheckpointsOfManyLeasesHaveABoundedRate(t *testing.T) {
+	const seconds = 15
+	m := newLeaders(t, 1, slices.Repeat([]int64{longTTL}, 20*checkpointsMax)...)
+	m.run(seconds * second)
+	if most := int(seconds * second / stampPause); m.entries > most || m.checkpoints < 20*checkpointsMax {
+		t.Errorf("%d checkpoints in %d entries, want one of each lease in at most %d", m.checkpoints, m.entries, most)
+	}
+}
+
+func TestBurstTakesAllItsCheckpointsBackInOneEntry(t *testing.T) {
+	m := newLeaders(t, 1, 60, 60, 60)
+	m.run(3 * second)
+	before := m.entries
+	m.core.step(m.now, true, burstMsg{[]int64{1, 2, 3}, &reply{}})
+	m.send()
+	m.run(modelTick)
+	m.core.step(m.now, true, burstMsg{[]int64{1, 2, 3}, &reply{}})
+	if got := m.core.out.answers[0].ttls; before != 1 || m.entries != 2 || len(got) != 3 {
+		t.Errorf("renewed %v after %d and %d entries, want all after 1 and 2", got, before, m.entries)
+	}
+}
+
+func TestNoCheckpointIsWrittenWhileAVoterRunsEtcd(t *testing.T) {
+	m := newLeaders(t, 1, 60)
+	mixed := true
+	m.core.mixed = func() bool { return mixed }
+	m.run(20 * second)
+	during := m.entries
+	mixed = false
+	if m.run(second); during != 0 || m.entries != 1 {
+		t.Errorf("%d entries beside etcd and %d afterwards, want 0 and 1", during, m.entries)
+	}
+}

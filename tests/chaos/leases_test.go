@@ -1,0 +1,237 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
+)
+
+var leaseRounds = flag.Int("lease-rounds", 5, "faults in TestLeasesEndOnTime; every five include each kind")
+
+const (
+	longTTL, shortTTL = 20 * time.Second, 5 * time.Second
+
+	// electionCost is what an election may add to a long lease, besides the time without a leader: the checkpoint
+	// interval of a tenth of the TTL, the pause between two entries of checkpoints, and rounding to seconds.
+	electionCost = longTTL/10 + 1500*time.Millisecond
+	// firstElectionCost is the two election timeouts that a lease without a checkpoint gets.
+	firstElectionCost = 2 * time.Second
+	// renewedCost is the time from a renewal to the next checkpoint.
+	renewedCost = longTTL/2 + time.Second
+	// outageMin is long enough for the followers to elect another leader.
+	outageMin = 2500 * time.Millisecond
+)
+
+var leaseFaults = []fault{
+	{"leadership transfer", (*disturber).transfer},
+	{"orderly restart of the leader", func(d *disturber) { d.orderly(d.leader()) }},
+	{"kill -9 of the leader, or of all", func(d *disturber) {
+		victims := d.c.Members
+		if d.rng.IntN(2) == 0 {
+			victims = []*process.Daemon{d.leader()}
+		}
+		for _, m := range victims {
+			m.Kill()
+		}
+		for _, m := range victims {
+			d.spawn(m)
+		}
+	}},
+	{"a frozen leader", func(d *disturber) {
+		m := d.leader()
+		testkit.Check(d.t, m.Signal(syscall.SIGSTOP))
+		time.Sleep(outageMin)
+		d.sleep(time.Second)
+		testkit.Check(d.t, m.Signal(syscall.SIGCONT))
+	}},
+	{"the leader cut off", func(d *disturber) {
+		d.c.Links.Isolate(d.leader().Name)
+		time.Sleep(outageMin)
+		d.sleep(time.Second)
+		d.c.Links.Heal()
+	}},
+}
+
+func (d *disturber) transfer() {
+	step := 1 + d.rng.IntN(len(d.c.Members)-1)
+	wait.Until(d.t, func(ctx context.Context) error {
+		leader := d.leader()
+		id, err := d.c.ID(ctx, d.c.Members[(slices.Index(d.c.Members, leader)+step)%len(d.c.Members)])
+		if err == nil {
+			_, err = testkit.Connect(d.t, leader).MoveLeader(ctx, id)
+		}
+		return err
+	})
+}
+
+// promisedLease is a lease and the times between which it must end.
+type promisedLease struct {
+	id        clientv3.LeaseID
+	ttl       time.Duration
+	abandoned bool      // it is never renewed
+	earliest  time.Time // a TTL after the last acknowledged grant or renewal was sent
+	latest    time.Time // only for a long lease
+	ended     bool
+}
+
+// leaseCheck holds the leases of a cluster under faults.
+type leaseCheck struct {
+	*disturber
+	client *clientv3.Client
+	leases []*promisedLease
+}
+
+var briefly = testkit.Wait{Limit: wait.Limit, Attempt: 2 * time.Second, Pause: 20 * time.Millisecond}
+
+func (c *leaseCheck) grant(ttl time.Duration, abandoned bool) (l *promisedLease) {
+	briefly.Until(c.t, func(ctx context.Context) error {
+		sent := time.Now()
+		got, err := c.client.Grant(ctx, int64(ttl.Seconds()))
+		if err == nil {
+			l = &promisedLease{
+				id: got.ID, ttl: ttl, abandoned: abandoned,
+				earliest: sent.Add(ttl), latest: time.Now().Add(ttl + firstElectionCost),
+			}
+		}
+		return err
+	})
+	c.leases = append(c.leases, l)
+	return l
+}
+
+// renew makes one attempt. Calls for different leases may run at once.
+func (c *leaseCheck) renew(l *promisedLease) {
+	ctx, cancel := context.WithTimeout(c.t.Context(), briefly.Attempt)
+	defer cancel()
+	sent := time.Now()
+	switch _, err := c.client.KeepAliveOnce(ctx, l.id); {
+	case err == nil:
+		l.earliest = sent.Add(l.ttl)
+	case errors.Is(err, rpctypes.ErrLeaseNotFound) && time.Now().Before(l.earliest):
+		c.t.Errorf("lease %x was not found %v before the end of its TTL", l.id, time.Until(l.earliest))
+	}
+}
+
+// observe compares each lease's remaining time with its promise. That shows a wrong end before it has come.
+func (c *leaseCheck) observe() {
+	for _, l := range c.leases {
+		var sent time.Time
+		var got *clientv3.LeaseTimeToLiveResponse
+		briefly.Until(c.t, func(ctx context.Context) (err error) {
+			sent = time.Now()
+			got, err = c.client.TimeToLive(ctx, l.id)
+			return err
+		})
+		l.ended = got.GrantedTTL == 0
+		left := time.Duration(got.TTL) * time.Second // rounded down, and -1 s once the lease has ended
+		if early := time.Until(l.earliest) - max(left+time.Second, 0); early > 0 {
+			c.t.Fatalf("lease %x of %v has %v left, and so ends %v before its TTL", l.id, l.ttl, left, early)
+		}
+		if late := sent.Add(left).Sub(l.latest); l.ttl == longTTL && !l.ended && late > 0 {
+			c.t.Fatalf("lease %x of %v has %v left, which is %v more than its elections allow", l.id, l.ttl, left, late)
+		}
+	}
+	c.leases = slices.DeleteFunc(c.leases, func(l *promisedLease) bool { return l.ended })
+}
+
+// term returns the current term, once its leader manages the leases.
+func (c *leaseCheck) term() (term uint64) {
+	briefly.Until(c.t, func(ctx context.Context) error {
+		got, err := c.client.Get(ctx, "k")
+		if err == nil {
+			term = got.Header.RaftTerm
+		}
+		return err
+	})
+	return term
+}
+
+// disturb runs a fault. Some leases are renewed just before it, and some during it. It returns the new term.
+func (c *leaseCheck) disturb(f fault, term uint64) uint64 {
+	var before, during sync.WaitGroup
+	var renewed []*promisedLease
+	for _, l := range c.leases {
+		switch choice, delay := c.rng.IntN(4), time.Duration(c.rng.IntN(1500))*time.Millisecond; {
+		case l.abandoned || choice > 1:
+			continue
+		case choice == 0:
+			before.Go(func() { c.renew(l) })
+		default:
+			during.Go(func() {
+				time.Sleep(delay)
+				c.renew(l)
+			})
+		}
+		renewed = append(renewed, l)
+	}
+	before.Wait()
+	began := time.Now()
+	f.run(c.disturber)
+	c.await()
+	next := c.term()
+	cost := time.Since(began) + time.Duration(next-term)*electionCost
+	during.Wait()
+	for _, l := range c.leases {
+		l.latest = l.latest.Add(cost)
+	}
+	for _, l := range renewed { // also if the renewal was not acknowledged
+		if end := time.Now().Add(l.ttl + renewedCost + firstElectionCost); end.After(l.latest) {
+			l.latest = end
+		}
+	}
+	return next
+}
+
+// A lease never ends before its TTL since its last acknowledged renewal. Without renewals, a long one ends at most a
+// checkpoint interval late for each election. The members have default settings.
+func TestLeasesEndOnTime(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(seed(t), 2))
+	members := cluster(t, true, programs(t, "sluice", "sluice", "sluice"))
+	c := &leaseCheck{disturber: &disturber{t: t, c: members, rng: rng}, client: testkit.Connect(t, members)}
+	c.name()
+	term, first := c.term(), c.grant(longTTL, true)
+	var order []int
+	for round := range *leaseRounds {
+		c.grant(longTTL, true)
+		for range 4 {
+			c.grant(longTTL, false)
+			c.grant(shortTTL, false)
+		}
+		// Some leaderships are shorter than the checkpoint interval. The first is long enough to show a reset.
+		quiet := time.Duration(rng.IntN(6000)) * time.Millisecond
+		if round == 0 {
+			quiet = electionCost + 4*time.Second
+		}
+		for end := time.Now().Add(quiet); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+			c.observe()
+		}
+		if len(order) == 0 {
+			order = rng.Perm(len(leaseFaults))
+		}
+		f := leaseFaults[order[0]]
+		order = order[1:]
+		term = c.disturb(f, term)
+		t.Logf("round %d: after %v, %s; now term %d", round, quiet, f.name, term)
+		c.observe()
+	}
+	for ; !first.ended; time.Sleep(200 * time.Millisecond) {
+		if time.Since(first.latest) > wait.Limit {
+			t.Fatalf("lease %x has run out, but is not revoked", first.id)
+		}
+		c.observe()
+	}
+}
