@@ -22,7 +22,8 @@ func TestSnapshotWithAWrongSumFencesUntilItIsConfirmedOrReplaced(t *testing.T) {
 		if saved, err := Read(m.cfg.SnapDir); err != nil || len(saved) != 1 || !m.marker.Precautionary() {
 			t.Fatalf("got the list %v, %v and the fence %q, want one value and a precaution", saved, err, m.marker)
 		}
-		if resolve(m); len(m.Known()) > 0 || m.announced > 0 {
+		resolve(m)
+		if len(m.Known()) > 0 || m.announced > 0 {
 			t.Errorf("%s: %v is still known", name, m.Known())
 		}
 	}
