@@ -11,9 +11,9 @@ import (
 
 // etcdVotes reports whether a connected voter runs etcd. One that is down does not count: leases need their
 // checkpoints most while members fail.
-func (m *Member) etcdVotes() bool {
-	return slices.ContainsFunc(m.net.Members().Voters(), func(x members.Member) bool {
-		return x.ID != m.boot.MemberID && !m.net.ActiveSince(x.ID).IsZero() && !m.net.Sluice(x.ID)
+func (n *network) etcdVotes() bool {
+	return slices.ContainsFunc(n.Members().Voters(), func(x members.Member) bool {
+		return x.ID != n.m.boot.MemberID && !n.ActiveSince(x.ID).IsZero() && !n.Sluice(x.ID)
 	})
 }
 

@@ -327,7 +327,7 @@ func (m *Member) buildReaders(view *apply.View, adjust func(*watch.Config)) {
 		In: m.expireIn.Receiver(), Self: m.expireIn.Sender(mailbox.Wait), Out: expireOut{m}, Standing: standing{m},
 		ElectionTimeout: m.cfg.Election, RequestTimeout: m.cfg.requestTimeout(), RevokeRate: m.cfg.RevokesPerSecond,
 		Checkpoint: m.cfg.LeaseCheckpoint, Metrics: expireMetrics(m.cfg.Metrics), Meter: m.meters.expire,
-		DefaultCheckpoints: !m.cfg.NoLeaseCheckpoints, Mixed: m.etcdVotes,
+		DefaultCheckpoints: !m.cfg.NoLeaseCheckpoints, Mixed: m.net.etcdVotes,
 		Trail: m.meters.trails.Expire, Leases: m.meters.trails.Leases, Now: m.meters.clock,
 	})
 }

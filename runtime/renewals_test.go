@@ -14,10 +14,10 @@ func TestRenewBurst(t *testing.T) {
 	inCluster(t, 3, nil, func(t *testing.T, c *cluster) {
 		leader := c.members[c.leader()]
 		grant(t, leader, 5, 10)
-		grant(t, leader, -6, 20)
+		grant(t, leader, -6, 15) // too short for a checkpoint, at which a burst would end too
 		for i, m := range c.members {
 			time.Sleep(8 * time.Second)
-			if got := m.RenewBurst(t.Context(), []int64{5, -6, 7, 5}); !slices.Equal(got, []int64{10, 20}) {
+			if got := m.RenewBurst(t.Context(), []int64{5, -6, 7, 5}); !slices.Equal(got, []int64{10, 15}) {
 				t.Errorf("through member %d: %v", i, got)
 			}
 		}

@@ -146,7 +146,8 @@ func TestNoSeriesOfLeadersEndsALeaseEarly(t *testing.T) {
 			}
 		}
 		m.stalled, m.lossy = false, false
-		if m.run(230 * second); len(m.ttls) > 0 || len(m.waiting) > 0 {
+		m.run(230 * second)
+		if len(m.ttls) > 0 || len(m.waiting) > 0 {
 			t.Fatalf("seed %d: leases %v and %d renewals are left", seed, m.ttls, len(m.waiting))
 		}
 	}
@@ -208,7 +209,8 @@ func TestNoCheckpointIsWrittenWhileAVoterRunsEtcd(t *testing.T) {
 	m.run(20 * second)
 	during := m.entries
 	mixed = false
-	if m.run(second); during != 0 || m.entries != 1 {
+	m.run(second)
+	if during != 0 || m.entries != 1 {
 		t.Errorf("%d entries beside etcd and %d afterwards, want 0 and 1", during, m.entries)
 	}
 }

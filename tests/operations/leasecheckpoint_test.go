@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -127,5 +129,47 @@ func TestOnlyTheDefaultCheckpointsALeaseOfThirtySeconds(t *testing.T) {
 				t.Errorf("%d s are left after a restart", left)
 			}
 		})
+	}
+}
+
+// With one commit for each, the last renewals on a stream could come too late.
+func TestRenewalsOfCheckpointedLeasesShareTheirCommits(t *testing.T) {
+	t.Parallel()
+	const leases = 2000
+	program := testkit.Sluice(t)
+	c := startCluster(t, program, program, program)
+	makeLeader(t, "", c, c.Members[0])
+	for n, d := range c.Members[:2] {
+		client, ctx := connect(t, "", d), bounded(t)
+		service := pb.NewLeaseClient(client.ActiveConnection())
+		var group errgroup.Group
+		group.SetLimit(100)
+		for i := range leases {
+			group.Go(func() error {
+				return errOf(service.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: int64(n*leases + i + 1), TTL: checkpointedTTL}))
+			})
+		}
+		check(t, group.Wait())
+		agedLease(t, client)
+		before, err := client.Status(ctx, d.Client)
+		check(t, err)
+		stream, err := service.LeaseKeepAlive(ctx)
+		check(t, err)
+		for i := range leases {
+			check(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(n*leases + i + 1)}))
+		}
+		for range leases {
+			got, err := stream.Recv()
+			if err != nil || got.TTL != checkpointedTTL {
+				t.Fatalf("a renewal through %s got %v, %v", d.Name, got, err)
+			}
+		}
+		after, err := client.Status(ctx, d.Client)
+		check(t, err)
+		entries := after.RaftIndex - before.RaftIndex
+		t.Logf("%d entries for %d renewals through %s", entries, leases, d.Name)
+		if entries == 0 || entries > leases/10 {
+			t.Errorf("want 1 to %d entries", leases/10)
+		}
 	}
 }
