@@ -151,6 +151,12 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 	if err := s.adminOr(ctx, s.cfg.BackupRole); err != nil {
 		return err
 	}
+	// A backup must have every acknowledged write. Without a leader, it saves what a survivor has left.
+	if s.m.Leader() != 0 {
+		if err := s.m.Barrier(ctx, nil); err != nil && s.m.Leader() != 0 {
+			return err
+		}
+	}
 	version := s.m.Tables().StorageVersion
 	size, data, err := s.m.Snapshot(ctx)
 	if err != nil {
