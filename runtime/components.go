@@ -116,7 +116,9 @@ func (m *Member) buildMonitors() {
 		Name: m.cfg.Name, ClientURLs: m.cfg.AdvertiseClientURLs, ClusterID: m.boot.ClusterID,
 		Store: m.apply, Proposer: proposer, DecideVersion: m.versions.Decide, Ready: m.ready,
 		AwaitRole: func(ctx context.Context) error { // both are built later
-			m.net.announce(ctx)
+			if err := m.net.announce(ctx); err != nil {
+				return err
+			}
 			return m.recovery.Promotion.Await(ctx, m.env)
 		},
 	})

@@ -22,10 +22,11 @@ func (n *network) openLineage() (*lineage.Keeper, error) {
 }
 
 // announce is called between the member's publication and its first client.
-func (n *network) announce(ctx context.Context) {
-	if n.lineage != nil {
-		n.lineage.Announce(ctx)
+func (n *network) announce(ctx context.Context) error {
+	if n.lineage == nil {
+		return nil
 	}
+	return n.lineage.Announce(ctx)
 }
 
 // Rival reports whether a peer's lineage shows that it belongs to another cluster with the same ID.

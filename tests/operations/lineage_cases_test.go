@@ -121,6 +121,28 @@ func TestFirstMemberThatBootstrapsAgainStopsForGood(t *testing.T) {
 	wantFailedStart(t, first, "holds a second cluster")
 }
 
+func TestFirstMemberServesNoEmptyStoreBesideItsRunningCluster(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice := testkit.Sluice(t)
+	c := newCluster(t, sluice)
+	first := c.Members[0]
+	first.Advertised = strings.Replace(first.Peer, "127.0.0.1", "0.0.0.0", 1) // the same port, but no loopback address
+	check(t, c.Start(t.Context()))
+	for range 2 {
+		check(t, errOf(c.Add(bounded(t), sluice, false)))
+	}
+	check(t, c.Await(t.Context()))
+	emptyDisks(t, first)
+	for range 3 {
+		wantFailedStart(t, first, "has already been bootstrapped")
+		if strings.Contains(first.Log(), "ready to serve client requests") {
+			t.Fatalf("it has served:\n%s", first.Log())
+		}
+	}
+	putRevision(t, connect(t, "", c.Members[1:]...), "k")
+}
+
 func TestSurvivorIsNotRepairedFromASecondCluster(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()

@@ -5,6 +5,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
+	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +20,10 @@ import (
 
 // Call names the peer request of Announce.
 const Call = "lineage"
+
+// listenFor is how long a member that bootstraps a cluster alone waits before it serves. If an earlier cluster has
+// outgrown the member's --initial-cluster, it dials the member ten times a second.
+const listenFor = 500 * time.Millisecond
 
 // Config connects a Keeper to its member. Its functions must not block.
 type Config struct {
@@ -77,9 +84,6 @@ func (k *Keeper) MembersChanged() { k.changed.Notify() }
 // refresh brings the records in line with the membership, and returns that. The caller holds mu.
 func (k *Keeper) refresh() *members.Table {
 	table := k.cfg.Members()
-	if self, _ := table.Get(k.own.Member); len(self.ClientURLs) > 0 {
-		k.own.Served[k.own.Member] = k.own.Directory
-	}
 	k.own.learn(nil, table.Removed)
 	maps.DeleteFunc(k.rivals, func(id uint64, r rival) bool { return r.over(id, table) })
 	return table
@@ -196,15 +200,39 @@ func (k *Keeper) store() error {
 	return nil
 }
 
-// Announce has the peers store this member's record before it serves its first client. Call it once the member is
-// published. It waits for at most an election timeout; a peer that misses it learns the record with any later request.
-func (k *Keeper) Announce(ctx context.Context) {
+// Announce records this member as serving, and has the peers store that. Call it once the member is published, and before
+// it serves a client. It waits for at most an election timeout; a peer that misses it learns the record with any later
+// request. After an error, the member must not serve.
+func (k *Keeper) Announce(ctx context.Context) error {
 	if k.announced {
-		return
+		return nil
 	}
-	peers := remote.Others(k.cfg.Members().List(), k.cfg.MemberID)
-	remote.FanOut(ctx, peers, k.env.Election, func(ctx context.Context, m members.Member) error {
-		return k.cfg.Call(ctx, m.ID)
+	table := k.cfg.Members()
+	if self, _ := table.Get(k.cfg.MemberID); k.cfg.Unused && len(table.List()) == 1 && !onLoopback(self.PeerURLs) {
+		if err := worker.Sleep(ctx, k.env, listenFor); err != nil {
+			return err
+		}
+	}
+	k.mu.Lock()
+	stopping := k.verdict != nil
+	if !stopping {
+		k.own.Served[k.own.Member] = k.own.Directory
+	}
+	k.mu.Unlock()
+	k.changed.Notify()
+	if stopping {
+		return worker.Await(ctx, k.env, (chan struct{})(nil)) // Run fails with the verdict
+	}
+	remote.FanOut(ctx, remote.Others(table.List(), k.cfg.MemberID), k.env.Election,
+		func(ctx context.Context, m members.Member) error { return k.cfg.Call(ctx, m.ID) })
+	return nil
+}
+
+// onLoopback reports whether only this machine can dial the URLs.
+func onLoopback(urls []string) bool {
+	return !slices.ContainsFunc(urls, func(text string) bool {
+		u, err := url.Parse(text)
+		return err == nil && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback()
 	})
 }
 
