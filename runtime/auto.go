@@ -32,7 +32,10 @@ func (c *Config) places() restorable.Places {
 
 // self describes the member with that data. Its Transport is nil without Auto.
 func (c *Config) self(cluster uint64, stored *members.Table) join.Self {
-	s := join.Self{ClusterID: cluster, Stored: stored, Name: c.Name, PeerURLs: c.AdvertisePeerURLs}
+	s := join.Self{
+		ClusterID: cluster, Stored: stored, Name: c.Name, PeerURLs: c.AdvertisePeerURLs,
+		Cluster: peerClient{c.Neighbours}.Cluster,
+	}
 	if c.Auto != nil {
 		s.Transport = c.Auto.Transport
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 
 	"sluice/internal/archive/saved"
 	"sluice/internal/condition"
@@ -38,9 +39,15 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 	if table.Removed(m.boot.MemberID) {
 		return ErrRemoved
 	}
+	mark := zap.String("path", m.boot.ForceMark())
+	if !m.boot.BumpPending() && m.boot.ForceIsLeftOver(table) {
+		m.log.Warn("ignoring --force-new-cluster, because the last start had it too; "+
+			"remove the flag, or delete this file and restart to force again", mark)
+		return nil
+	}
 	if !m.boot.BumpPending() && m.cfg.self(m.boot.ClusterID, table).Dispensable(ctx) {
-		m.log.Warn("ignoring --force-new-cluster, because the other members have a quorum; " +
-			"remove the flag, or stop them to force anyway")
+		m.log.Warn("ignoring --force-new-cluster, because the other members have a quorum; "+
+			"remove the flag, or stop them, delete this file and restart to force anyway", mark)
 		return nil
 	}
 	if err := ctx.Err(); err != nil { // the peers may have had no time to respond
@@ -85,11 +92,11 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 }
 
 // forgottenForce warns of --force-new-cluster on a member that has peers again.
-func forgottenForce(set bool, table func() *members.Table) func() []condition.Condition {
+func forgottenForce(set bool, mark string, table func() *members.Table) func() []condition.Condition {
 	return func() []condition.Condition {
 		return condition.If(set && len(table().List()) > 1, condition.Setting.Warn("{member} still has "+
-			"--force-new-cluster, so its next start can remove the others and lose writes, and it cannot repair itself. "+
-			"Restart it without that flag.",
+			"--force-new-cluster, so it cannot repair itself. Restart it without that flag. To force a new cluster again, "+
+			"first delete %s.", mark,
 		).See("lost-quorum"))
 	}
 }

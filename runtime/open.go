@@ -57,7 +57,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.recovery.PublishHealth()
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
-	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.net.Members))
+	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.boot.ForceMark(), m.net.Members))
 	notice.Show(m.log, m.cfg.snapDir(), m.boot.ClusterID, m.cfg.Conditions, m.cfg.Metrics.Registry())
 	m.cfg.Tracer.Settle(home)
 	return m, nil
@@ -84,13 +84,14 @@ func open(ctx context.Context, cfg Config) (*Member, error) {
 	if interrupted {
 		m.foreignTerm = m.boot.HardState.Term
 	}
-	if err = m.build(); err == nil && cfg.Auto != nil {
+	if err = m.build(); err == nil {
 		err = m.cfg.self(m.boot.ClusterID, m.Tables().Members).CheckNotCloned(ctx)
 	}
 	if err != nil {
 		m.closeStorage()
 		return nil, err
 	}
+	m.boot.RecordForce()
 	return m, nil
 }
 

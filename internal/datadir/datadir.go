@@ -28,6 +28,7 @@ const (
 	ChangedValues = "changed-values"
 	BeforeRepair  = "db.before-repair"
 	Lineage       = "lineage"
+	Forced        = "forced"
 	Notice        = "notice"
 	Crashes       = "crashes"
 	Ticket        = ".ticket"

@@ -52,6 +52,11 @@ var table = []File{
 		Copy:       no, Delete: "Yes, with that effect",
 	},
 	{
+		Name: Forced, Dirs: []Dir{Snap},
+		Meaning:    "The last start had [`--force-new-cluster`](../clustering.md#forcing-a-new-cluster).",
+		Unreadable: "Its content does not matter.", Copy: no, Delete: "Only to force again",
+	},
+	{
 		Name: ChangedValues, Dirs: []Dir{Snap}, Meaning: "Values that were [found damaged](../damage.md#a-changed-value).",
 		Unreadable: "The member logs an error, and may serve them until a scrub finds them.", Copy: no,
 		Delete: "Only to accept those values",

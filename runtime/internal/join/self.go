@@ -5,14 +5,20 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 )
 
+// movedTimeout bounds the requests of a member that starts under another name and address.
+const movedTimeout = 5 * time.Second
+
 // Self compares a member's data directory with what its stored peers know now.
 type Self struct {
-	Transport Transport // nil without auto; no peer is asked then
+	Transport Transport // nil without auto; only Cluster is used then
+	// Cluster requests a peer's cluster ID and member list.
+	Cluster   func(ctx context.Context, urls []string) (uint64, []remote.Member, error)
 	ClusterID uint64
 	Stored    *members.Table
 	Name      string   // from the settings
@@ -63,14 +69,21 @@ func (s Self) Superseded(ctx context.Context) bool {
 // knows of the move. A clone would take the original's connections, and vote under its ID.
 func (s Self) CheckNotCloned(ctx context.Context) error {
 	stored, _ := s.Stored.Get(s.Stored.Local())
-	moved := func(v response) bool {
-		m, _ := v.member(stored.ID)
-		return shareURL(m.PeerURLs, s.PeerURLs)
-	}
 	if len(s.Stored.List()) < 2 || !stored.Started() || stored.Name == s.Name || shareURL(stored.PeerURLs, s.PeerURLs) ||
-		slices.ContainsFunc(s.views(ctx), moved) {
+		s.moved(ctx) {
 		return nil
 	}
 	return fmt.Errorf("the data directory belongs to %s, but this member has another name and peer URL. If it is a copy, "+
 		"move it aside. If that member has moved here, run etcdctl member update first, or keep its --name", describe(stored))
+}
+
+// moved reports whether a peer lists this member at its new address.
+func (s Self) moved(ctx context.Context) bool {
+	lists := func(ctx context.Context, peer members.Member) bool {
+		cluster, list, _ := s.Cluster(ctx, peer.PeerURLs) // a silent peer confirms nothing
+		return cluster == s.ClusterID && slices.ContainsFunc(list, func(m remote.Member) bool {
+			return m.ID == s.Stored.Local() && shareURL(m.PeerURLs, s.PeerURLs)
+		})
+	}
+	return slices.Contains(remote.FanOut(ctx, remote.Others(s.Stored.List(), s.Stored.Local()), movedTimeout, lists), true)
 }
