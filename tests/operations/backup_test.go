@@ -168,7 +168,7 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 	sluice, tools, release, dir := testkit.Sluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
 	second, third, latest := process.NeedReleases(t)[1], process.NeedReleases(t)[2], process.NeedLatestRelease(t)
 	fourth, fifth, sixth := process.NeedReleases(t)[3], process.NeedReleases(t)[4], process.NeedReleases(t)[5]
-	seventh, eighth := process.NeedReleases(t)[6], process.NeedReleases(t)[7]
+	seventh, eighth, ninth := process.NeedReleases(t)[6], process.NeedReleases(t)[7], process.NeedReleases(t)[8]
 	source := newQuickCluster(t, []string{sluice, sluice, sluice},
 		"--backup-dir="+dir, "--backup-interval=300ms", "--backup-keep=2")
 	check(t, source.Start(t.Context()))
@@ -198,6 +198,7 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 		"sixth release":   {[]string{sixth, "restore"}, []string{sixth}, nil},
 		"seventh release": {[]string{seventh, "restore"}, []string{seventh}, nil},
 		"eighth release":  {[]string{eighth, "restore"}, []string{eighth}, nil},
+		"ninth release":   {[]string{ninth, "restore"}, []string{ninth}, nil},
 		"rollback":        {[]string{latest, "restore"}, []string{latest}, nil},
 		"etcd, no bump":   {sluiceRestore(t), []string{tools.Etcd}, []string{"--bump-revision=0"}},
 		"etcdutl":         {[]string{tools.Etcdutl, "snapshot", "restore"}, []string{sluice}, nil},

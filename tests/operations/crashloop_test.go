@@ -41,6 +41,22 @@ func TestCrashesOfAllMembersAreReportedUntilAnOrderlyRestart(t *testing.T) {
 	awaitLoops(2)
 }
 
+func TestCrashesThatAReleaseCountedSurviveTheUpgrade(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, release := range process.NeedReleases(t)[9:] { // those with the file
+		d := testkit.Member(t, release)
+		for range 3 {
+			testkit.Start(t, d)
+			d.Kill()
+		}
+		startAs(t, d, testkit.Sluice(t))
+		wait.For(t, "the finding about the crashes", func() bool {
+			return strings.Contains(findingsOfKinds(clusterStatus(t, d), condition.Restarts), "after a crash")
+		})
+	}
+}
+
 func TestRollingRestartsAndTransfersAreQuietButLostLeadersAreNot(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
