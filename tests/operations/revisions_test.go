@@ -92,7 +92,7 @@ func startSeries(t *testing.T, seed uint64) *series {
 
 func (s *series) newName() string {
 	s.names++
-	return fmt.Sprint("n", s.names)
+	return fmt.Sprint(s.names)
 }
 
 // choose selects the members of the next cluster.
