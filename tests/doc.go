@@ -38,6 +38,7 @@
 //	go test ./tests/simulation -seed 1 -seeds 1000 -timeout 12h
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h  # longer runs outgrow the checker
 //	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h      # beside etcd 3.6 and 3.7
+//	go test ./tests/chaos -run LeasesEndOnTime -lease-rounds 200 -seed 0 -timeout 1h
 //	go test ./tests/soak -v -soak 2h -timeout 3h -artifacts -outputdir /tmp        # the production checklist
 //	go test -C tests/browser ./... -slow-disk 200ms                         # -pictures DIR keeps screenshots
 //	go test -C tests/browser -run Truth -all-faults -timeout 30m            # each fault in status, page and alerts
@@ -47,6 +48,7 @@
 //	go test ./runtime -run OnFewConnections -forwarded-leases 10000
 //	go test ./tests/observe -jaeger -puts 100000
 //	go test ./tests/damage -v -full -timeout 2h  # prints how much damage is refused or goes undetected
+//	go test ./tests/operations -run "RandomHistoriesMatch|AreNoDamage" -sum-rounds 500 -sum-seed 0 -timeout 1h
 //	go test ./stages/wire -run '^$' -fuzz '^FuzzRequest$' -fuzztime 3m  # git grep '^func Fuzz' lists the fuzzers
 //
 // # Tests that never fail by chance
