@@ -318,6 +318,9 @@ func resolveMismatch(t *testing.T, o *operator) {
 		scrubReplace(t, d, value, d.Name)
 	}
 	c.Kill()
+	for _, d := range damaged {
+		voidSum(t, d)
+	}
 	addFlags("--scrub-interval=300ms", c.Members...)
 	check(t, c.Start(t.Context()))
 	makeLeader(t, "", c, damaged[0])

@@ -33,11 +33,11 @@ func compactInSteps(t *testing.T, s *Store, mem *memory, rev int64, recordsMax i
 	s.Publish(mem.snapshot())
 	c = s.NextCompaction()
 	for done := false; !done; {
-		var deletes []Deletion
+		var deletes [][]byte
 		deletes, done = c.Next(s.Publish(mem.snapshot()), recordsMax)
 		s.CompactionDeletes(deletes)
-		for _, d := range deletes {
-			deleted = append(deleted, string(d.Key))
+		for _, key := range deletes {
+			deleted = append(deleted, string(key))
 		}
 	}
 	s.FinishCompaction(c)
