@@ -214,6 +214,23 @@ func TestRetryKeepsItsPlaceWhenTheFirstCallEnds(t *testing.T) {
 	})
 }
 
+func TestCallWhoseMarkIsOvertakenLeavesTheKeyToItsRetry(t *testing.T) {
+	forEachQueueCall(t, func(q *queueTest, store localStore, call queueCall) {
+		q.put("m/1", 1)
+		q.put("m/2", 2)
+		ctx, cancel := context.WithCancel(q.ctx)
+		defer cancel()
+		var retry <-chan error
+		beforeProposals(q, func() {}, func() {
+			cancel()
+			_, retry = q.begin("m/2", func(ctx context.Context) error { return call(ctx, store, 2, "") })
+		})
+		q.mustBe("first", call(ctx, store, 2, ""), status.FromContextError(context.Canceled).Err())
+		q.unlocked("m/1")
+		q.succeed("retry", <-retry)
+	})
+}
+
 func TestWaiterEnqueuesAgainIfAnotherCallWithdrawsItsKey(t *testing.T) {
 	for _, compact := range []bool{false, true} {
 		forEachQueueCall(t, func(q *queueTest, store localStore, call queueCall) {

@@ -67,7 +67,7 @@ func (q *queue) release(ctx context.Context, key []byte, created *int64) (*pb.Re
 // withdraw removes the key of a failed call, whose caller will not release it. It runs as root, because the caller may
 // have lost its permission during the wait.
 func (q *queue) withdraw(ctx context.Context, p *entry) {
-	if p.revision == 0 {
+	if p.revision == 0 || p.borrowed { // a borrowed mark is for its own call to withdraw
 		return
 	}
 	var err error
