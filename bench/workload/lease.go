@@ -245,8 +245,11 @@ func leases(s Settings) Family {
 		{Fill: alive, Cells: []Cell{
 			keepAlive(s, n, 8, 64, 1),
 			guardedTraffic(10, 100, 1000, 400).cell(s, "leases of 1000 nodes, guarded put 400 B", "transaction"),
+			lockCell(s),
 		}},
-		{Members: clusterMembers, Fill: alive, Cells: []Cell{keepAlive(s, n, 2, 2, 1000).at(false).long()}},
+		{Members: clusterMembers, Fill: alive, Cells: []Cell{
+			keepAlive(s, n, 2, 2, 1000).at(false).long(), lockCell(s).at(true), lockCell(s).at(false),
+		}},
 		{Cells: []Cell{expiry(s, n)}},
 	}}
 }

@@ -20,7 +20,7 @@ func workloadNames() []workloadName {
 		{"W7", "list", "large range reads"},
 		{"W8", "watch", "events for many watchers"},
 		{"W9", "watch-catch-up", "watchers that start at an old revision"},
-		{"W10", "leases", "lease renewal and expiry"},
+		{"W10", "leases", "lease renewal and expiry, and locks"},
 		{"W11", "compaction", "puts during a compaction or a large delete"},
 		{"W12", "restart", "time to restart"},
 		{"W13", "failover", "three members lose their leader, or a member joins"},
