@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/internal/clientconn"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )
@@ -113,6 +114,12 @@ func exchange[Q, R any](conn *grpc.ClientConn, method string, down grpc.ServerSt
 	request := new(Q)
 	if err := down.RecvMsg(request); err != nil {
 		return err
+	}
+	if method == lockpb.Lock_Unlock_FullMethodName || method == electionpb.Election_Resign_FullMethodName {
+		// An abandoned call could release its client's next hold before the cancellation has followed it.
+		if err := clientconn.CatchUp(down.Context()); err != nil {
+			return status.FromContextError(err).Err()
+		}
 	}
 	if in != nil {
 		in(request)

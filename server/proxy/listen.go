@@ -3,12 +3,12 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
-	"io"
 	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"sluice/server/internal/clientconn"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/transport"
 )
@@ -52,7 +52,7 @@ func (l *listener) close() {
 // welcome finds out what a connection is for, and hands it over.
 func (l *listener) welcome(c net.Conn) {
 	stop := context.AfterFunc(l.ctx, func() { c.Close() })
-	ready, to, err := l.sort(c)
+	ready, to, err := l.sort(clientconn.New(c, nil))
 	if !stop() || err != nil {
 		c.Close()
 		return
@@ -64,7 +64,7 @@ func (l *listener) welcome(c net.Conn) {
 	}
 }
 
-func (l *listener) sort(c net.Conn) (ready net.Conn, to *side, err error) {
+func (l *listener) sort(c *clientconn.Conn) (ready net.Conn, to *side, err error) {
 	if err := c.SetDeadline(time.Now().Add(headerMax)); err != nil {
 		return nil, nil, err
 	}
@@ -98,31 +98,16 @@ func (l *listener) shake(c net.Conn) (net.Conn, *side, error) {
 }
 
 // peek reads the first bytes.
-func (l *listener) peek(c net.Conn) (net.Conn, *side, error) {
-	start := make([]byte, len(http2Start))
-	if _, err := io.ReadFull(c, start); err != nil {
+func (l *listener) peek(c *clientconn.Conn) (net.Conn, *side, error) {
+	start, err := c.Peek(len(http2Start))
+	if err != nil {
 		return nil, nil, err
 	}
 	to := l.http
 	if string(start) == http2Start {
 		to = l.grpc
 	}
-	return &peeked{Conn: c, start: start}, to, nil
-}
-
-// peeked is a connection whose first bytes were read to choose its server, which reads them again.
-type peeked struct {
-	net.Conn
-	start []byte
-}
-
-func (p *peeked) Read(b []byte) (int, error) {
-	if len(p.start) == 0 {
-		return p.Conn.Read(b)
-	}
-	n := copy(b, p.start)
-	p.start = p.start[n:]
-	return n, nil
+	return c, to, nil
 }
 
 // side is the listener of one of the two servers.

@@ -31,6 +31,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/sleep"
+	"sluice/server/internal/clientconn"
 	"sluice/server/internal/drain"
 	"sluice/server/internal/transport"
 )
@@ -122,7 +123,8 @@ func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, err
 		options = append(options, grpc.KeepaliveParams(keepalive.ServerParameters{Time: s.pingEvery, Timeout: s.pingMax}))
 	}
 	p.within = grpc.NewServer(options...)
-	p.grpc = grpc.NewServer(append(options, grpc.StreamInterceptor(p.calls.Stream))...)
+	options = append(options, grpc.StreamInterceptor(p.calls.Stream), grpc.Creds(clientconn.Credentials(nil)))
+	p.grpc = grpc.NewServer(options...)
 	return p, nil
 }
 
@@ -144,7 +146,10 @@ func (p *proxy) serve(l *listener, monitor net.Listener, web *pages, failed func
 	run(func() error { return p.grpc.Serve(l.grpc) })
 	handler := web.handler(p.pprof)
 	site := func(l net.Listener, handler http.Handler) {
-		server := &http.Server{Handler: handler, ReadHeaderTimeout: headerMax, ErrorLog: stdlog.New(io.Discard, "", 0)}
+		server := &http.Server{
+			Handler: handler, ReadHeaderTimeout: headerMax, ErrorLog: stdlog.New(io.Discard, "", 0),
+			ConnContext: clientconn.NewContext,
+		}
 		p.requests.Track(server)
 		transport.ServeHTTP2(server)
 		p.sites = append(p.sites, server)

@@ -11,6 +11,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/clientconn"
 	"sluice/server/internal/drain"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/internal/concurrency"
@@ -89,7 +90,8 @@ func (s localStore) end(step *calltrace.Call, err error, bytes int) {
 	step.End(err, bytes)
 }
 
-// Stat reads only the index, so it needs no share of the read budget.
+// Stat reads only the index, so it needs no share of the read budget. It fails if the caller had cancelled by the time
+// of the read, also if the member has yet to take that from the socket.
 func (s localStore) Stat(ctx context.Context, key []byte) (concurrency.KeyState, error) {
 	if err := checkDelete(&wire.DeleteRangeRequest{Key: key}); err != nil {
 		return concurrency.KeyState{}, err
@@ -109,7 +111,7 @@ func (s localStore) Stat(ctx context.Context, key []byte) (concurrency.KeyState,
 	body, err := v.KV.Txn(&wire.TxnRequest{Compare: []wire.Compare{leased}, Success: get, Failure: get})
 	v.Release()
 	r := new(pb.TxnResponse)
-	if err = cmp.Or(err, proto.Unmarshal(body, r)); err != nil {
+	if err = cmp.Or(err, proto.Unmarshal(body, r), clientconn.CatchUp(ctx)); err != nil {
 		return concurrency.KeyState{}, err
 	}
 	state := concurrency.KeyState{Leased: r.Succeeded}

@@ -56,7 +56,7 @@ type gateway struct {
 func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
 	codec := newRequestCodec(cfg.Logger)
 	codec.opsMax = cfg.TxnOpsMax
-	cfg.Conn = closingConn{cfg.Conn}
+	cfg.Conn = closingConn{releaseRelay{cfg.Conn}}
 	g := &gateway{cfg: cfg, codec: codec, lineMemory: wholeline.NewBudget(cfg.StreamBytesMax, cfg.Logger)}
 	g.mux = gwruntime.NewServeMux(
 		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, codec), gwruntime.WithErrorHandler(refuse),

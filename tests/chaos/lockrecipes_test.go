@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -97,8 +98,8 @@ func queued(ctx context.Context, client *clientv3.Client, lease int64) (err erro
 	return err
 }
 
-// drainFollower returns once what the follower has to propose is committed. Its stop waits for its handlers, and
-// the write follows the proposals that are already on the link.
+// drainFollower returns once all that the follower has to propose is committed. Its write follows the proposals that
+// are already on the link, and its stop waits for its handlers.
 func (s *queueScene) drainFollower() {
 	client := testkit.Connect(s.t, s.follower)
 	wait.Until(s.t, func(ctx context.Context) error {
@@ -108,13 +109,26 @@ func (s *queueScene) drainFollower() {
 	testkit.Check(s.t, s.follower.Stop())
 }
 
+// freezeNow returns once d has stopped. Its threads can run on for a while after the signal is sent.
+func freezeNow(t *testing.T, d *process.Daemon) {
+	testkit.Check(t, d.Signal(syscall.SIGSTOP))
+	var status syscall.WaitStatus
+	wait.Until(t, func(context.Context) error {
+		_, err := syscall.Wait4(d.PID(), &status, syscall.WUNTRACED, nil)
+		return err
+	})
+	if !status.Stopped() {
+		t.Fatalf("%s has ended: %v", d.Name, status)
+	}
+}
+
 func TestWaitThatWasGivenUpOnAFrozenMemberSparesItsRetry(t *testing.T) {
 	t.Parallel()
 	s := newQueueScene(t)
 	held := s.acquireAll(s.atLeader, 1)
 	ctx, hangUp := context.WithCancel(t.Context())
 	ended := s.waitAtFollower(ctx)
-	testkit.Check(t, s.follower.Signal(syscall.SIGSTOP))
+	freezeNow(t, s.follower)
 	hangUp()
 	ended()
 	s.releaseAll(held)
@@ -154,6 +168,38 @@ func TestReleaseThatWasGivenUpSparesTheNextHold(t *testing.T) {
 	s.c.Links.Heal()
 	s.drainFollower()
 	testkit.Check(t, queued(wait.Context(t), s.client, 1))
+}
+
+// A process that wakes up finds the releases in its sockets, and their cancellations behind much other input.
+func TestReleaseThatWasGivenUpOnAFrozenProxySparesTheNextHold(t *testing.T) {
+	t.Parallel()
+	s := newQueueScene(t)
+	proxy, err := s.leader.GRPCProxy()
+	testkit.Check(t, err)
+	testkit.Start(t, proxy)
+	atProxy := grpcRoute(t, "proxy", proxy)
+	for range 10 {
+		held := s.acquireAll(atProxy, 1)
+		freezeNow(t, proxy)
+		ctx, hangUp := context.WithCancel(t.Context())
+		var calls sync.WaitGroup
+		for i, service := range queueServices {
+			calls.Go(func() { _ = service.release(ctx, atProxy, held[i]) })
+		}
+		time.Sleep(20 * time.Millisecond) // only the test's power depends on the order of the calls
+		for range 1000 {
+			calls.Go(func() { _ = atProxy.call(ctx, pb.KV_Range_FullMethodName, &pb.RangeRequest{}, new(pb.RangeResponse)) })
+		}
+		time.Sleep(100 * time.Millisecond)
+		hangUp()
+		calls.Wait()
+		s.releaseAll(held)
+		s.acquireAll(s.atLeader, 1)
+		testkit.Check(t, proxy.Signal(syscall.SIGCONT))
+		put := &pb.PutRequest{Key: []byte("other")} // follows the releases
+		testkit.Check(t, atProxy.call(wait.Context(t), pb.KV_Put_FullMethodName, put, new(pb.PutResponse)))
+		testkit.Check(t, queued(wait.Context(t), s.client, 1))
+	}
 }
 
 func TestObserverHearsOfTheNewLeaderAfterASnapshot(t *testing.T) {

@@ -27,6 +27,7 @@ type Conn struct {
 	tracker *Tracker // may be nil
 	peeked  []byte   // read by Peek and not yet returned by Read
 	records records  // of the TLS write in progress
+	backlog backlog
 
 	received   atomic.Int64 // written by the reader, read by handlers
 	stallLimit atomic.Int64 // a time.Duration; written by a handler, read by the writer
@@ -41,10 +42,12 @@ type Conn struct {
 // drops queued data without freeing it.
 type Resource interface{ Release() }
 
-// New wraps raw. The tracker accounts for its traffic until it is closed.
+// New wraps raw. The tracker, if any, accounts for its traffic until it is closed.
 func New(raw net.Conn, tracker *Tracker) *Conn {
 	c := &Conn{Conn: raw, Accepted: time.Now(), remote: raw.RemoteAddr().String(), tracker: tracker}
-	tracker.register(c)
+	if tracker != nil {
+		tracker.register(c)
+	}
 	return c
 }
 
@@ -67,7 +70,9 @@ func (c *Conn) ID() uint64 {
 // Read returns any peeked bytes first.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(c.peeked) == 0 {
+		c.backlog.advance()
 		n, err := c.Conn.Read(p)
+		c.backlog.read += int64(n)
 		if n > 0 {
 			c.noteRead()
 		}
@@ -122,6 +127,7 @@ func (c *Conn) Peek(n int) ([]byte, error) {
 	for len(c.peeked) < n {
 		b := make([]byte, n-len(c.peeked))
 		m, err := c.Conn.Read(b)
+		c.backlog.read += int64(m)
 		c.peeked = append(c.peeked, b[:m]...)
 		if err != nil {
 			return nil, err

@@ -84,7 +84,8 @@ type loadKey struct{ host, user string }
 // Tracker ranks clients by their traffic in the last minute. A request costs three atomic additions on its
 // connection. Totals per client are computed once per slot.
 type Tracker struct {
-	lastID atomic.Uint64 // see Conn.ID
+	lastID  atomic.Uint64 // see Conn.ID
+	relayed sync.Map      // the contexts of the calls in Relay, by their names
 
 	mu     sync.Mutex       // guards the fields below; taken on accept, close, rotate and Top
 	open   map[*Conn]Load   // counters at the last rotation
