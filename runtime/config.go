@@ -28,6 +28,7 @@ type Config struct {
 	InitialCluster      string // name=url[,name=url ...]
 	InitialClusterToken string
 	NewCluster          bool // --initial-cluster-state=new
+	StartEmpty          bool // NewCluster founds a cluster even if the archive or BackupDir holds a saved state
 	ForceNewCluster     bool // make the member of the data directory the only one of its cluster
 
 	// Auto, if set, lets a member without data decide whether to found or join a cluster, and New waits until it can.

@@ -1,7 +1,10 @@
 package runtime
 
 import (
+	"context"
+
 	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/join"
 	"sluice/runtime/internal/space"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/wal"
@@ -21,7 +24,7 @@ func (c *Config) storageConfig(volumes *space.Volumes) bootstrap.Config {
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.NewCluster,
 		Peers: peerClient{c.Neighbours}, RequestTimeout: c.requestTimeout(), Resolver: c.Resolver,
 		LookUp: c.LookUp, Founders: c.Founders, Forced: c.ForceNewCluster, LearnersMax: c.LearnersMax,
-		DataDir: c.DataDir, MemberDir: c.memberDir(), SnapDir: c.snapDir(),
+		DataDir: c.DataDir, MemberDir: c.memberDir(), SnapDir: c.snapDir(), CheckNothingSaved: c.savedStateCheck(),
 		Backend: backend.Config{
 			Path: c.dbPath(), QuotaBytes: c.QuotaBytes, MappingBytes: c.MappingBytes, BufferBytesMax: c.BufferBytes,
 			FreelistType: c.FreelistType, UnsafeNoFsync: c.UnsafeNoFsync, Mlock: c.Mlock,
@@ -34,4 +37,12 @@ func (c *Config) storageConfig(volumes *space.Volumes) bootstrap.Config {
 			TrackSyncs: true, Room: volumes.LogRoom,
 		},
 	}
+}
+
+// savedStateCheck returns bootstrap's CheckNothingSaved, or nil if the member need not look.
+func (c *Config) savedStateCheck() func(context.Context) error {
+	if !c.NewCluster || c.StartEmpty || !c.places().Any() {
+		return nil
+	}
+	return func(ctx context.Context) error { return join.CheckNothingSaved(ctx, c.Name, c.places()) }
 }

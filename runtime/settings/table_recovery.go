@@ -5,7 +5,8 @@ var recoverySpecs = []Spec{
 		Name: "initial-restore", Type: Text,
 		Help: "Backup, etcd snapshot or archive from which --initial-cluster-state=auto founds a cluster. Only the " +
 			"first voter by name reads it. latest selects the cluster's own newest state, if there is one. " +
-			"none founds an empty cluster. If it is not set, the members wait beside a saved state.",
+			"none founds an empty cluster. If it is not set, empty members that see a saved state wait under " +
+			"auto, and refuse to start under new.",
 	},
 	{
 		Name: "initial-restore-flags", Type: Text,

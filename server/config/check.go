@@ -318,7 +318,7 @@ func (c *Config) Prepare() error {
 	if err != nil {
 		return fmt.Errorf("error setting up initial cluster: %w", err)
 	}
-	return c.firstStateErr
+	return errors.Join(c.firstStateErr, c.checkIgnoredDirs(), c.checkUnusedTLS())
 }
 
 // PrepareRestart is Prepare for a member that has data. Like etcd, it does not check the initial cluster, which such a

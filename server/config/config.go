@@ -160,6 +160,7 @@ type Config struct {
 	QuotaIsDefault  bool               // quota-backend-bytes was 0
 	explicitCluster bool               // initial-cluster is not the default
 	firstStateErr   error              // see checkFirstState and dropProtections
+	ignoredDirs     []ignoredDir       // see checkIgnoredDirs
 	scalars         map[string]*scalar // the settings without a field; read-only after Parse
 }
 

@@ -217,7 +217,7 @@ func TestConfigFile(t *testing.T) {
 	text := `
 name: n1
 data-dir: /data
-listen-client-urls: http://127.0.0.1:1
+listen-client-urls: https://127.0.0.1:1
 heartbeat-interval: 500
 election-timeout: 5000
 watch-progress-notify-interval: 600000000000

@@ -154,11 +154,14 @@ func (o *Outcome) warnUnusedKeys(values map[string]node, prefix string) {
 		case n.kind == mapNode: // a mistyped section, or one that wraps the settings
 			o.warnUnusedKeys(n.fields, key+".")
 		case !known:
-			o.noEffect(shownKey(key), didYouMean("unknown key in the configuration file", nearestKey(key)))
+			meant := nearestKey(key)
+			o.noEffect(shownKey(key), didYouMean("unknown key in the configuration file", meant))
+			o.noteMisplaced(key, meant, n)
 		case s.NotInFile:
 			o.noEffect(key, "it has no key in the configuration file")
 		default:
 			o.noEffect(key, "its key in the configuration file is "+s.Keys()[0])
+			o.noteMisplaced(key, s.Keys()[0], n)
 		}
 	}
 }

@@ -44,6 +44,8 @@ type Outcome struct {
 	Stdout, Stderr string
 	Notices        []Notice
 	CheckOnly      bool // --check-config: report on Config instead of starting a member
+
+	misplaced []voidProtection // TLS keys in the file that no setting reads
 }
 
 func (o *Outcome) note(level zapcore.Level, message string, fields ...zap.Field) {
@@ -100,7 +102,7 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 	c.ConfigFile = cmp.Or(c.ConfigFile, env["ETCD_CONFIG_FILE"])
 	explicit := map[string]bool{}
 	var legacy []legacyUse
-	var beside []besideFile
+	var beside []voidProtection
 	if c.ConfigFile != "" {
 		path := c.ConfigFile
 		text, err := in.ReadFile(path)
@@ -108,9 +110,9 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 			return err
 		}
 		beside = protectionsBesideFile(c, fs, env)
-		read, write := c.RaftReadTimeout, c.RaftWriteTimeout
+		read, write, dirs := c.RaftReadTimeout, c.RaftWriteTimeout, dirsBesideFile(c, env)
 		*c = *Default()
-		c.ConfigFile, c.RaftReadTimeout, c.RaftWriteTimeout = path, read, write
+		c.ConfigFile, c.RaftReadTimeout, c.RaftWriteTimeout, c.ignoredDirs = path, read, write, dirs
 		legacy, err = o.fromFile(c, text, explicit)
 		var listen *fileURLError
 		if errors.As(err, &listen) {

@@ -1,10 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 
 	"sluice/runtime/settings"
 )
@@ -30,14 +32,14 @@ var protections = map[string][]string{
 // encryptions are the protections whose misspelled variable or key counts too, because a leak cannot be undone.
 var encryptions = []string{"archive-recipient", "archive-sse"}
 
-// besideFile is a protection that a flag or variable asks for, although there is a configuration file.
-type besideFile struct {
-	spec          settings.Spec
-	source, value string
+// voidProtection is a protection in a flag or variable beside a configuration file, or in a misplaced key of the file.
+type voidProtection struct {
+	spec                  settings.Spec
+	source, value, reason string
 }
 
 // protectionsBesideFile returns the protections in the variables and in the flags, which fs has parsed into c.
-func protectionsBesideFile(c *Config, fs *flag.FlagSet, env map[string]string) (list []besideFile) {
+func protectionsBesideFile(c *Config, fs *flag.FlagSet, env map[string]string) (list []voidProtection) {
 	flags := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { flags[f.Name] = true })
 	defaults, variables := Default(), Default()
@@ -54,10 +56,41 @@ func protectionsBesideFile(c *Config, fs *flag.FlagSet, env map[string]string) (
 		}
 		value := from.Text(s.Name)
 		if value != defaults.Text(s.Name) && isProtective(s.Name, value) {
-			list = append(list, besideFile{spec: s, source: source, value: value})
+			list = append(list, voidProtection{s, source, value, ignoredWithFile(s.Name)})
 		}
 	}
 	return list
+}
+
+// noteMisplaced records an unused key of the file, if it asks for the TLS protection whose key is meant. Only TLS
+// protections have nested keys.
+func (o *Outcome) noteMisplaced(key, meant string, n node) {
+	value := cmp.Or(n.resolved, n.text)
+	if len(n.items) > 0 {
+		value = n.items[0].text
+	}
+	for name := range protections {
+		s := settings.MustLookup(name)
+		if s.Keys()[0] == meant && strings.Contains(meant, ".") && isProtective(name, value) {
+			o.misplaced = append(o.misplaced, voidProtection{s, shownKey(key), value, "move its value to " + meant})
+		}
+	}
+}
+
+// checkUnusedTLS returns an error if a certificate check applies to no listener, so that everybody is admitted.
+func (c *Config) checkUnusedTLS() error {
+	var problems []error
+	check := func(side tlsSide, names ...string) {
+		unused := slices.DeleteFunc(names, func(name string) bool { return !c.enabled(name) })
+		if !side.listens && len(unused) > 0 {
+			problems = append(problems, fmt.Errorf("a member without data does not start while no %s URL uses TLS, "+
+				"because it would admit everybody without a certificate: use https in --listen-%[1]s-urls, or remove %s",
+				side.name, strings.Join(unused, " and ")))
+		}
+	}
+	check(c.clientSide(), "client-cert-auth", "client-cert-allowed-hostname", "client-cert-allowed-cn")
+	check(c.peerSide(), "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname")
+	return errors.Join(problems...)
 }
 
 // isProtective tells the values of a protection that protect from those that do not.
@@ -78,18 +111,18 @@ func isProtective(name, value string) bool {
 // dropProtections handles the protections that were asked for but are not in effect, like unusable values. A file's own
 // value stands, unless it only turns the setting off, as etcd's sample file does. The result is the error for a member
 // without data.
-func (o *Outcome) dropProtections(c *Config, list []besideFile) error {
+func (o *Outcome) dropProtections(c *Config, list []voidProtection) error {
 	var problems []error
 	drop := func(s settings.Spec, source string, err error) {
 		c.ignore(s, settings.FromFlag, err)
 		c.Ignored[len(c.Ignored)-1].Source = source
 		problems = append(problems, fmt.Errorf("a member without data does not start while %s is ignored: %w", source, err))
 	}
-	for _, p := range list {
+	for _, p := range slices.Concat(list, o.misplaced) {
 		name := p.spec.Name
 		inFile := c.Text(name) == p.value || c.given(name) && c.enabled(name)
 		if !inFile && !slices.ContainsFunc(protections[name], c.enabled) && c.usesFeatureOf(p.spec) {
-			drop(p.spec, p.source, fmt.Errorf("%s, or remove %s", ignoredWithFile(name), p.source))
+			drop(p.spec, p.source, fmt.Errorf("%s, or remove %s", p.reason, p.source))
 		}
 	}
 	for _, complaint := range o.complaints() {

@@ -44,6 +44,8 @@ type Config struct {
 	Founders       Founders
 	// Seek, if set, decides in place of NewCluster where a member without data belongs. previous has the IDs of its log.
 	Seek func(ctx context.Context, previous Place) (Place, error)
+	// CheckNothingSaved, if set, must succeed before NewCluster founds a cluster that is not running yet.
+	CheckNothingSaved func(ctx context.Context) error
 
 	discovered func() (identity, error) // the outcome of discoverEarly, if it has run
 }

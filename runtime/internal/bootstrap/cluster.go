@@ -165,7 +165,7 @@ func (c *Config) newCluster(ctx context.Context) (identity, error) {
 		ids = append(ids, m.ID)
 	}
 	f.cluster = members.ClusterID(ids)
-	if err := c.checkFounders(ctx, f, initial.peerURLsExcept(c.Name)); err != nil {
+	if err := c.checkFounding(ctx, f, initial.peerURLsExcept(c.Name)); err != nil {
 		return identity{}, err
 	}
 	return f, nil
@@ -217,12 +217,34 @@ func (c *Config) checkAdvertised(ctx context.Context, initial []string) error {
 		strings.Join(advertised, ","), entry, mismatch)
 }
 
+// savedStateError is the error of CheckNothingSaved.
+type savedStateError struct{ error }
+
+// checkFounding returns an error if the peers or a saved state forbid this member to found f. The saved states of a
+// running cluster are no obstacle to a founder that starts late.
+func (c *Config) checkFounding(ctx context.Context, f identity, urls []string) error {
+	running, err := c.checkFounders(ctx, f, urls)
+	if err != nil || running || c.CheckNothingSaved == nil {
+		return err
+	}
+	obstacle := c.CheckNothingSaved(ctx)
+	if obstacle == nil {
+		return nil
+	}
+	// The peers may have formed the cluster and saved a state since they were asked.
+	if running, err = c.checkFounders(ctx, f, urls); err != nil || running {
+		return err
+	}
+	return savedStateError{obstacle}
+}
+
 // checkFounders returns an error if a peer is too old, or lists this member as one that has served clients. It queries
-// all URLs concurrently and ignores failures, because no peer responds during a cluster's first start.
-func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) error {
+// all URLs concurrently and ignores failures, because no peer responds during a cluster's first start. running reports
+// whether f has had a quorum, without which no member can publish its client URLs.
+func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) (running bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, bootstrappedTimeout)
 	defer cancel()
-	var known atomic.Bool
+	var known, served atomic.Bool
 	var calls errgroup.Group
 	for _, u := range urls {
 		calls.Go(func() error {
@@ -237,14 +259,17 @@ func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) e
 			if cluster != f.cluster {
 				return nil
 			}
+			if slices.ContainsFunc(list, func(m remote.Member) bool { return len(m.ClientURLs) > 0 }) {
+				served.Store(true)
+			}
 			server, _, _ := c.Peers.Version(ctx, []string{u})
 			return compat.CheckServer([]string{u}, server)
 		})
 	}
 	if err := calls.Wait(); err != nil || !known.Load() {
-		return err
+		return served.Load(), err
 	}
-	return fmt.Errorf("member %s has already been bootstrapped", remote.Hex(f.local))
+	return false, fmt.Errorf("member %s has already been bootstrapped", remote.Hex(f.local))
 }
 
 func sorted(s []string) []string {

@@ -41,16 +41,17 @@ func (c *Config) ReadForeign(ctx context.Context) (*compat.Directory, error) {
 	}, logger)
 }
 
-// discoverEarly contacts the peers before Open writes to an empty directory, and returns an error if one is too old.
-// Any other outcome waits for discover, so that problems with the directory are reported first. A discovery service
-// would register the member, which must not happen before the directory is known to be usable.
+// discoverEarly contacts the peers before Open writes to an empty directory, and returns an error if one is too old,
+// or if there is a saved state, whose restore needs the directory empty. Any other outcome waits for discover, so that
+// problems with the directory are reported first. A discovery service would register the member, which must not happen
+// before the directory is known to be usable.
 func (c *Config) discoverEarly(ctx context.Context) error {
 	_, err := os.Lstat(c.Backend.Path)
 	if err == nil || c.Founders != nil || c.Seek != nil || wal.Exists(c.disk(), c.WAL.Dir) {
 		return nil
 	}
 	found, err := c.discover(ctx)
-	if errors.Is(err, compat.ErrOldPeer) {
+	if _, saved := errors.AsType[savedStateError](err); saved || errors.Is(err, compat.ErrOldPeer) {
 		return err
 	}
 	c.discovered = func() (identity, error) { return found, err }

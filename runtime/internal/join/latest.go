@@ -44,12 +44,12 @@ func (s *Seeker) watchBackups(ctx context.Context) {
 	}()
 }
 
-// timelines lists the archive.
-func (s *Seeker) timelines(ctx context.Context, name string) ([]saved.State, error) {
-	states, err := s.Saved.Timelines(ctx)
-	if err != nil && ctx.Err() == nil && !s.Saved.Archive.IsS3() {
-		if _, missing := os.Stat(s.Saved.Archive.URL); os.IsNotExist(missing) {
-			err = noDirectory(name, s.Saved.Archive.URL)
+// listArchive returns the end of each timeline.
+func listArchive(ctx context.Context, places restorable.Places, name string) ([]saved.State, error) {
+	states, err := places.Timelines(ctx)
+	if err != nil && ctx.Err() == nil && !places.Archive.IsS3() {
+		if _, missing := os.Stat(places.Archive.URL); os.IsNotExist(missing) {
+			err = noDirectory(name, places.Archive.URL)
 		}
 	}
 	return states, err
@@ -57,7 +57,7 @@ func (s *Seeker) timelines(ctx context.Context, name string) ([]saved.State, err
 
 // savedStates returns what the archive and all backup directories hold. With an error, there may be more.
 func (s *Seeker) savedStates(ctx context.Context, peers []applicant) ([]saved.State, error) {
-	states, err := s.timelines(ctx, s.core.self.Name)
+	states, err := listArchive(ctx, s.Saved, s.core.self.Name)
 	backups, unlisted := s.backupsOf(peers)
 	return append(states, backups...), cmp.Or(unlisted, err)
 }

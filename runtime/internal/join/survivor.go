@@ -52,7 +52,7 @@ func (s *Seeker) waysOn(ctx context.Context, survivor response, responses []resp
 		}
 	}
 	name := s.core.self.Name
-	timelines, listed, err := s.archive.current(func() ([]saved.State, error) { return s.timelines(ctx, name) })
+	timelines, listed, err := s.archive.current(func() ([]saved.State, error) { return listArchive(ctx, s.Saved, name) })
 	if s.Saved.Any() && (!listed || s.core.self.Backups == nil) {
 		return "It is comparing that data with its archive and backups"
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"sluice/internal/archive/saved"
+	"sluice/runtime/internal/restorable"
 )
 
 const notListed = "has not listed its archive yet"
@@ -19,11 +20,17 @@ func (s *Seeker) archiveObstacle(ctx context.Context) string {
 		return ""
 	}
 	name := s.core.self.Name
-	states, listed, err := s.archive.current(func() ([]saved.State, error) { return s.timelines(ctx, name) })
+	states, listed, err := s.archive.current(func() ([]saved.State, error) { return listArchive(ctx, s.Saved, name) })
+	if !listed {
+		return notListed
+	}
+	return timelineObstacle(states, err)
+}
+
+// timelineObstacle returns why a listing does not show an empty archive, or "".
+func timelineObstacle(states []saved.State, err error) string {
 	highest, _ := saved.Latest(states)
 	switch {
-	case !listed:
-		return notListed
 	case highest.Revision > 0:
 		return "sees " + highest.String()
 	case len(states) > 0:
@@ -62,9 +69,33 @@ func (s *Seeker) holdBack(next step) step {
 	if obstacle == "" {
 		return next
 	}
-	next = waits("instead of founding an empty cluster, because %s. To restore the newest saved state, restart every "+
-		"member with --initial-restore=latest. To start empty, restart %s with --initial-restore=none, or move the saved "+
-		"states away", obstacle, s.core.self.Name)
+	next = waits("%s", choices(obstacle, "--initial-restore=latest", s.core.self.Name))
 	s.core.self.Progress = "That member waits " + next.reason
 	return next
+}
+
+// choices explains why no empty cluster is founded, and names both ways to go on.
+func choices(obstacle, restoreFlags, founder string) string {
+	return fmt.Sprintf("instead of founding an empty cluster, because %s. To restore the newest saved state, restart "+
+		"every member with %s. To start empty, restart %s with --initial-restore=none, or move the saved states away",
+		obstacle, restoreFlags, founder)
+}
+
+// CheckNothingSaved returns an error if the named member's places hold a saved state, or cannot be listed. It is for
+// --initial-cluster-state=new, under which a member does not wait.
+func CheckNothingSaved(ctx context.Context, name string, places restorable.Places) error {
+	ctx, cancel := context.WithTimeout(ctx, listingMax)
+	defer cancel()
+	found, err := restorable.Places{BackupDir: places.BackupDir}.States(ctx)
+	self := applicant{Name: name, Backups: &backups{Newest: found}}
+	if err != nil {
+		self.Backups.Error = err.Error()
+	} else if len(found) == 0 {
+		self.ArchiveObstacle = timelineObstacle(listArchive(ctx, places, name))
+	}
+	if obstacle := savedObstacle([]applicant{self}); obstacle != "" {
+		return fmt.Errorf("this member has no data, and stops %s",
+			choices(obstacle, "--initial-cluster-state=auto --initial-restore=latest", name))
+	}
+	return nil
 }

@@ -42,8 +42,8 @@ func checkConfig(out config.Outcome, std logging.Streams) (code int) {
 			}
 		}
 		if joining.Pinned(c) {
-			problems.WriteString("warning: initial-restore: set it to latest once the cluster serves, or a total loss " +
-				"would lead to the same first state, without the writes since\n")
+			problems.WriteString("warning: initial-restore: once the cluster serves, remove it or use latest with auto, " +
+				"or a total loss would lead to the same first state, without the writes since\n")
 		}
 		for _, r := range results {
 			if r.Err == nil {

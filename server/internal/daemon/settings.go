@@ -10,6 +10,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 	"sluice/server/config"
+	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
@@ -29,7 +30,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
 		AdvertiseClientURLs: c.AdvertiseClientURLs.Strings(), AdvertisePeerURLs: c.AdvertisePeerURLs.Strings(),
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
-		NewCluster: c.IsNewCluster(), ForceNewCluster: c.ForceNewCluster,
+		NewCluster: c.IsNewCluster(), StartEmpty: joining.StartsEmpty(c), ForceNewCluster: c.ForceNewCluster,
 		Heartbeat: c.Heartbeat, Election: c.Election, PreVote: c.PreVote, TickAdvance: c.ElectionTickAdvance,
 		SnapshotCount: c.SnapshotCount, CatchUpEntries: c.SnapshotCatchUpEntries,
 		WALsMax: c.WALsMax, SnapshotsMax: c.SnapshotsMax, LearnersMax: c.LearnersMax, BcryptCost: int(c.BcryptCost),

@@ -93,11 +93,14 @@ func CheckLatest(c *config.Config) (err error) {
 // Pinned reports whether none or the source of one restore is still set, although the cluster saves newer states.
 func Pinned(c *config.Config) bool {
 	from := c.Text(sourceSetting)
-	if !Enabled(c) || from == "" || restore.IsLatest(from) || c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
+	if from == "" || restore.IsLatest(from) || c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
 		return false
 	}
 	if StartsEmpty(c) {
-		return true
+		return Enabled(c) || c.IsNewCluster()
+	}
+	if !Enabled(c) {
+		return false
 	}
 	s, err := source(c)
 	ownArchive := s.Archive.URL != "" && strings.TrimRight(from, "/") == strings.TrimRight(c.Text("archive-url"), "/")
