@@ -225,7 +225,7 @@ auto-compaction-retention: "5m"
 experimental-something: 3
 cors: ""
 log-outputs: [stderr]
-client-transport-security: {cert-file: c, key-file: k, allowed-cn: [a]}
+client-transport-security: {cert-file: c, key-file: k, trusted-ca-file: ca, allowed-cn: [a]}
 socket-options: {reuse-port: true}
 feature-gates: LeaseCheckpoint=true
 mailbox-watch: 7

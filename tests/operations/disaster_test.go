@@ -460,6 +460,9 @@ func TestClustersWithEqualIDsShareABackupDirectory(t *testing.T) {
 			t.Fatalf("the backups are %q, want %q first", paths, foreign)
 		}
 		foreign, d.Program = paths, testkit.Sluice(t)
+		if round == 0 {
+			giveFlags(c.Members, none)
+		}
 		check(t, os.RemoveAll(d.Dir))
 	}
 	restoreCluster(t, sluiceRestore(t), foreign[0], c)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"sluice/internal/archive/saved"
 	"sluice/runtime/internal/restorable"
@@ -88,10 +89,12 @@ func CheckNothingSaved(ctx context.Context, name string, places restorable.Place
 	defer cancel()
 	found, err := restorable.Places{BackupDir: places.BackupDir}.States(ctx)
 	self := applicant{Name: name, Backups: &backups{Newest: found}}
-	if err != nil {
+	if err != nil && !errors.Is(err, syscall.ENOTDIR) { // a file in the directory's place holds no state
 		self.Backups.Error = err.Error()
 	} else if len(found) == 0 {
-		self.ArchiveObstacle = timelineObstacle(listArchive(ctx, places, name))
+		if states, err := listArchive(ctx, places, name); !errors.Is(err, syscall.ENOTDIR) {
+			self.ArchiveObstacle = timelineObstacle(states, err)
+		}
 	}
 	if obstacle := savedObstacle([]applicant{self}); obstacle != "" {
 		return fmt.Errorf("this member has no data, and stops %s",
