@@ -35,7 +35,7 @@ type finished struct {
 // compacted is one step of the compactor.
 type compacted struct {
 	compaction
-	deletes [][]byte
+	deletes []mvcc.Deletion
 	total   int // records deleted so far, these included
 	done    bool
 }
@@ -166,8 +166,8 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction, r *rewrites) (don
 		}
 		since := s.cfg.Clock.Now()
 		if len(step.deletes) > 0 {
-			buffered = s.inOpenBuffer(step.deletes[0])
-			reached.Set(int64(binary.BigEndian.Uint64(step.deletes[0])))
+			buffered = s.inOpenBuffer(step.deletes[0].Key)
+			reached.Set(int64(binary.BigEndian.Uint64(step.deletes[0].Key)))
 		}
 		if !buffered {
 			r.uncommitted += job.c.Disturbed() - disturbed

@@ -190,7 +190,7 @@ func TestDeleteOnCompactionRevision(t *testing.T) {
 	check("recorded")
 	c := s.NextCompaction()
 	for done := false; !done; {
-		var deletes [][]byte
+		var deletes []Deletion
 		deletes, done = c.Next(s.Publish(mem.snapshot()), 1)
 		s.CompactionDeletes(deletes)
 		check("under way")

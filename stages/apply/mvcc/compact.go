@@ -73,13 +73,13 @@ func (s *Store) NextCompaction() *Compaction {
 	return c.running
 }
 
-// CompactionDeletes removes records that Next has named, in the same order.
-func (s *Store) CompactionDeletes(deletes [][]byte) {
-	for _, key := range deletes {
-		s.w.Delete(backend.Key, key)
+// CompactionDeletes removes records that Next has named.
+func (s *Store) CompactionDeletes(deletes []Deletion) {
+	for _, d := range deletes {
+		s.w.Delete(backend.Key, d.Key)
+		s.sum -= d.sum
 	}
 	if len(deletes) > 0 {
-		s.sum -= s.compactions.running.sums.take(len(deletes))
 		s.metrics.CompactionKeys.Add(float64(len(deletes)))
 	}
 }
@@ -115,7 +115,6 @@ type Compaction struct {
 	done     bool
 
 	indexed, deleted putTally // the puts to delete by the index, and as they were read
-	sums             sumQueue // of the records that Next has named and CompactionDeletes has not removed yet
 }
 
 // Revision returns the revision up to which c compacts.
@@ -135,13 +134,13 @@ func (c *Compaction) Disturbed() int64 { return c.rewrites.bytes }
 // scanBytes is after how many bytes of records a call of Next ends: some tenths of a millisecond of hashing.
 const scanBytes = 256 << 10
 
-// Next looks at up to recordsMax more records, in order, fewer if they make scanBytes, and returns the keys of those to
+// Next looks at up to recordsMax more records, in order, fewer if they make scanBytes, and returns those to
 // delete. v is any view from the one published with the compaction on; it shows the deletes of earlier calls or not.
 //
 // The hash of the compaction (disk-and-peer.md 10.2) is taken on the way: over the records before they are
 // deleted, those left out that the previous compaction had already made unreachable. Long runs of records that stay are
 // not read, so the reads follow the changes and not the size of the store.
-func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool) {
+func (c *Compaction) Next(v *View, recordsMax int) (deletes []Deletion, done bool) {
 	if v.compactRev < c.rev {
 		panicNumbers("compaction on a view from before it", c.rev, v.compactRev)
 	}
@@ -174,7 +173,7 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 }
 
 // read goes on until c.scanned is last, bytes is scanBytes, a run can be skipped, or the compaction is done.
-func (c *Compaction) read(v *View, last, bytes int, deletes [][]byte) ([][]byte, int) {
+func (c *Compaction) read(v *View, last, bytes int, deletes []Deletion) ([]Deletion, int) {
 	ended := true
 	v.reader.Scan(backend.Key, c.from, revision{main: c.rev + 1}.append(nil), func(key, value []byte) bool {
 		rev, err := readRevision(key)
@@ -192,8 +191,7 @@ func (c *Compaction) read(v *View, last, bytes int, deletes [][]byte) ([][]byte,
 		} else {
 			c.rewrites.remove()
 			sum := sumOf(key, value)
-			deletes = append(deletes, slices.Clone(key))
-			c.sums.push(sum)
+			deletes = append(deletes, Deletion{slices.Clone(key), sum})
 			if !rev.deleted() {
 				c.deleted.add(sum)
 			}

@@ -144,7 +144,7 @@ func finish(t *testing.T, s *Store, m *memory, batch int) {
 			return
 		}
 		for done := false; !done; {
-			var deletes [][]byte
+			var deletes []Deletion
 			deletes, done = c.Next(s.Publish(m.snapshot()), batch)
 			s.CompactionDeletes(deletes)
 		}

@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"context"
-	"sync"
 
 	"sluice/internal/changed"
 	"sluice/stages/apply/backend"
@@ -40,27 +39,10 @@ func VerifyWithSum(ctx context.Context, r backend.Reader) (differs bool, err err
 	return stored.Valid && stored.Value != sum, nil
 }
 
-// sumQueue passes checksums from a compaction's worker to apply, so that apply does not have to read what it deletes.
-type sumQueue struct {
-	mu   sync.Mutex // the worker pushes, and apply takes
-	sums []uint32
-}
-
-func (q *sumQueue) push(sum uint32) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.sums = append(q.sums, sum)
-}
-
-// take removes the n oldest checksums and returns their sum.
-func (q *sumQueue) take(n int) (total uint32) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for _, sum := range q.sums[:n] {
-		total += sum
-	}
-	q.sums = q.sums[n:]
-	return total
+// Deletion is a record that a compaction removes.
+type Deletion struct {
+	Key []byte // in the backend
+	sum uint32 // of the bytes that were read
 }
 
 // putTally counts puts and adds up their checksums.

@@ -33,11 +33,11 @@ func compactInSteps(t *testing.T, s *Store, mem *memory, rev int64, recordsMax i
 	s.Publish(mem.snapshot())
 	c = s.NextCompaction()
 	for done := false; !done; {
-		var deletes [][]byte
+		var deletes []Deletion
 		deletes, done = c.Next(s.Publish(mem.snapshot()), recordsMax)
 		s.CompactionDeletes(deletes)
-		for _, key := range deletes {
-			deleted = append(deleted, string(key))
+		for _, d := range deletes {
+			deleted = append(deleted, string(d.Key))
 		}
 	}
 	s.FinishCompaction(c)

@@ -84,7 +84,7 @@ func TestCensusMatchesTheStoredRecords(t *testing.T) {
 		v := s.Publish(mem.snapshot())
 		c := s.NextCompaction()
 		for done := false; !done; {
-			var deletes [][]byte
+			var deletes []Deletion
 			deletes, done = c.Next(v, 1000)
 			s.CompactionDeletes(deletes)
 		}

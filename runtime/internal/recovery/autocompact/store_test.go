@@ -111,7 +111,7 @@ func (s *store) finishCompactions() (deleted int) {
 				s.commit()
 				committed = c.Disturbed()
 			}
-			var keys [][]byte
+			var keys []mvcc.Deletion
 			keys, done = c.Next(s.view(), 50)
 			s.CompactionDeletes(keys)
 			deleted += len(keys)
