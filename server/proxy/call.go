@@ -115,7 +115,7 @@ func exchange[Q, R any](conn *grpc.ClientConn, method string, down grpc.ServerSt
 	if err := down.RecvMsg(request); err != nil {
 		return err
 	}
-	if method == lockpb.Lock_Unlock_FullMethodName || method == electionpb.Election_Resign_FullMethodName {
+	if method == electionpb.Election_Resign_FullMethodName {
 		// An abandoned call could release its client's next hold before the cancellation has followed it.
 		if err := clientconn.CatchUp(down.Context()); err != nil {
 			return status.FromContextError(err).Err()

@@ -76,13 +76,6 @@ func (n namespace) addHandlers(handlers map[string]handler, conn *grpc.ClientCon
 	addExchange(handlers, conn, "/v3lockpb.Lock/Lock",
 		func(r *lockpb.LockRequest) { r.Name = n.add(r.Name) },
 		func(r *lockpb.LockResponse) { r.Key = n.strip(r.Key) })
-	addExchange(handlers, conn, "/v3lockpb.Lock/Unlock",
-		func(r *lockpb.UnlockRequest) {
-			if len(r.Key) > 0 {
-				r.Key = n.add(r.Key)
-			}
-		},
-		func(*lockpb.UnlockResponse) {})
 	n.addElection(handlers, conn)
 }
 

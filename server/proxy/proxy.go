@@ -99,6 +99,7 @@ func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, err
 	p.handlers = map[string]handler{
 		"/etcdserverpb.Watch/Watch":          p.watch,
 		"/etcdserverpb.Lease/LeaseKeepAlive": p.keepAlive,
+		"/v3lockpb.Lock/Unlock":              unary(p.unlock),
 	}
 	if s.advertise != "" {
 		p.handlers["/etcdserverpb.Cluster/MemberList"] = unary(p.memberList)

@@ -3,7 +3,9 @@ package chaos
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"syscall"
@@ -18,6 +20,8 @@ import (
 	"sluice/internal/testkit/wait"
 	"sluice/server/rpc/electionpb"
 )
+
+var frozenUnlocksFlag = flag.Int("frozen-unlocks", 200, "the rounds of TestUnlockThatAProxyIsForwardingSparesTheNextHold")
 
 // queueScene is a cluster in which a follower will fail. It has the leases 1 and 2, and a queue named after each
 // service.
@@ -171,6 +175,33 @@ func TestReleaseThatWasGivenUpSparesTheNextHold(t *testing.T) {
 }
 
 // A process that wakes up finds the releases in its sockets, and their cancellations behind much other input.
+// The proxy freezes at any point of an Unlock, also after its last look at the client.
+func TestUnlockThatAProxyIsForwardingSparesTheNextHold(t *testing.T) {
+	t.Parallel()
+	s, lock, rng := newQueueScene(t), queueServices[0], rand.New(rand.NewPCG(seed(t), 0))
+	proxy, err := s.leader.GRPCProxy()
+	testkit.Check(t, err)
+	testkit.Start(t, proxy)
+	atProxy := grpcRoute(t, "proxy", proxy)
+	for range *frozenUnlocksFlag {
+		held := s.acquireAll(atProxy, 1)
+		ctx, hangUp := context.WithCancel(t.Context())
+		var call sync.WaitGroup
+		call.Go(func() { _ = lock.release(ctx, atProxy, held[0]) })
+		time.Sleep(time.Duration(rng.IntN(1000)) * time.Microsecond)
+		freezeNow(t, proxy)
+		hangUp()
+		call.Wait()
+		s.releaseAll(held)
+		held = s.acquireAll(s.atLeader, 1)
+		testkit.Check(t, proxy.Signal(syscall.SIGCONT))
+		put := &pb.PutRequest{Key: []byte("other")} // follows the release
+		testkit.Check(t, atProxy.call(wait.Context(t), pb.KV_Put_FullMethodName, put, new(pb.PutResponse)))
+		testkit.Check(t, queued(wait.Context(t), s.client, 1))
+		s.releaseAll(held)
+	}
+}
+
 func TestReleaseThatWasGivenUpOnAFrozenProxySparesTheNextHold(t *testing.T) {
 	t.Parallel()
 	s := newQueueScene(t)

@@ -3,11 +3,15 @@ package concurrency
 import (
 	"context"
 	"errors"
+	"slices"
+	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
+	"google.golang.org/grpc/metadata"
 
+	"sluice/internal/clientapi"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -46,6 +50,9 @@ func (q *queue) release(ctx context.Context, key []byte, created *int64) (*pb.Re
 		}
 		if created == nil {
 			created = &state.CreateRevision
+			if createdAfterCall(ctx, state) {
+				created = new(int64) // matches no key
+			}
 		}
 		same := state.CreateRevision == *created
 		guarded := same && attempt <= markedAttemptsMax
@@ -62,6 +69,14 @@ func (q *queue) release(ctx context.Context, key []byte, created *int64) (*pb.Re
 			return r.Header, err
 		}
 	}
+}
+
+// createdAfterCall reports whether a key is newer than the revision that a proxy has given to the call.
+func createdAfterCall(ctx context.Context, state KeyState) bool {
+	return slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, clientapi.UnlockAsOfKey), func(text string) bool {
+		revision, err := strconv.ParseInt(text, 10, 64)
+		return err == nil && state.CreateRevision > revision
+	})
 }
 
 // withdraw removes the key of a failed call, whose caller will not release it. It runs as root, because the caller may

@@ -18,6 +18,7 @@
 // A request that reaches a member only after its retry, and well ahead of its own cancellation, looks like a new
 // call. A Lock then leaves its key, and an Unlock, which names no revision, releases the current hold.
 // The member and the proxy therefore look for a cancellation in the client's socket; see clientconn.CatchUp.
+// The proxy also gives each Unlock a revision; see clientapi.UnlockAsOfKey.
 package concurrency
 
 import (
