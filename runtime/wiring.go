@@ -291,6 +291,8 @@ func networkLoops() []loop {
 		}},
 		{name: "lineage-keeper", finding: condition.OtherCluster, run: func(m *Member) runFunc {
 			return m.directory.IfSecondCluster(m.net.lineage.Run)
+		}, sends: []Edge{
+			blocking("propose", "read barriers"),
 		}},
 		{name: "catch-up", finding: stops, run: func(m *Member) runFunc {
 			return func(ctx context.Context) error { return newCatchUp(m).Run(ctx, m.env) }

@@ -152,8 +152,9 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 		return err
 	}
 	// A backup must have every acknowledged write. Without a leader, it saves what a survivor has left.
-	if s.m.Leader() != 0 {
-		if err := s.m.Barrier(ctx, nil); err != nil && s.m.Leader() != 0 {
+	led := func() bool { return !s.m.ActiveSince(s.m.Leader()).IsZero() } // a learner remembers a leader that is gone
+	if led() {
+		if err := s.m.Barrier(ctx, nil); err != nil && led() {
 			return err
 		}
 	}

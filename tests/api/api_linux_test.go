@@ -24,6 +24,7 @@ var rewrite = flag.Bool("rewrite", false, "write the additions since the latest 
 // harmless matches the changes that apidiff calls incompatible, but that break no program.
 var harmless = regexp.MustCompile(strings.Join([]string{
 	`^server/config\.(GitSHA|Own|Version): value changed`,
+	`^stages/`, // the manual offers no stage to other programs
 	// These types are internal, so no program can name them. Their methods are still compared.
 	`^internal/findings\.Finding\.(Kind|Level): changed from (Kind|Level) to sluice/internal/condition\.(Kind|Level)$`,
 }, "|"))

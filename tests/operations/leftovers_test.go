@@ -20,12 +20,13 @@ func TestForgottenForceIsIgnoredUntilItsMarkIsDeleted(t *testing.T) {
 	c := newCluster(t, sluice)
 	forced := c.Members[0]
 	addFlags(forceFlag, forced)
+	addFlags("--backend-batch-interval=1h", forced) // so that only its log has the new members
 	check(t, c.Start(t.Context()))
 	for range 2 {
 		check(t, errOf(c.Add(bounded(t), sluice, false)))
 	}
 	check(t, c.Await(t.Context()))
-	check(t, forced.Stop())
+	forced.Kill()
 	putRevision(t, connect(t, "", c.Members[1:]...), "kept")
 
 	c.Kill()
@@ -60,6 +61,26 @@ func TestCloneDoesNotStartUnderTheDefaultStateButAMovedMemberDoes(t *testing.T) 
 		eventually(t, func(ctx context.Context) error { return errOf(client.MemberUpdate(ctx, id, []string{clone.Peer})) })
 	}
 	testkit.Start(t, clone)
+}
+
+func TestMemberRestartsWithoutItsNameAndInitialFlags(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := testkit.StartCluster(t, testkit.Spec{Size: 3})
+	d := c.Members[2]
+	check(t, d.Stop())
+	d.Name, d.Advertised, d.Founding = "default", "http://localhost:2380", []string{}
+	testkit.Start(t, d)
+}
+
+func TestSnapshotRescuesALearnerWhoseVotersAreLost(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := testkit.StartCluster(t, testkit.Spec{})
+	learner, err := c.Add(bounded(t), testkit.Sluice(t), true)
+	check(t, err)
+	c.Members[0].Kill()
+	check(t, errOf(learner.Etcdctl(bounded(t), "", "snapshot", "save", filepath.Join(t.TempDir(), "backup.db"))))
 }
 
 func TestSnapshotOfALaggingMemberHasEveryAcknowledgedWrite(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"sluice/bench/process"
@@ -55,7 +56,7 @@ func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
 	putRevision(t, connect(t, "", emptied...), "k-new")
 	wantKeyNames(t, "k-new", emptied...)
 
-	wantFailedStart(t, survivor, "has revision 3 of one in "+survivor.Dir, "m1 at revision 2", "m2 at revision 2")
+	wantFailedStart(t, survivor, survivor.Dir+" holds one of them, at revision 3", "m1 at revision 2", "m2 at revision 2")
 	awaitRivalReport(t, emptied[0], true)
 	for _, d := range emptied {
 		check(t, d.Stop())
@@ -141,6 +142,30 @@ func TestFirstMemberServesNoEmptyStoreBesideItsRunningCluster(t *testing.T) {
 		}
 	}
 	putRevision(t, connect(t, "", c.Members[1:]...), "k")
+}
+
+// A paused member, and a learner at any time, remembers a leader that is gone.
+func TestSurvivorThatRemembersALeaderStopsNoSecondCluster(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, learner := range []bool{false, true} {
+		sluice := testkit.Sluice(t)
+		c := startCluster(t, sluice, sluice, sluice)
+		if learner {
+			check(t, errOf(c.Add(bounded(t), sluice, true)))
+		}
+		emptied, survivor := c.Members[:len(c.Members)-1], c.Members[len(c.Members)-1]
+		testkit.AwaitLog(t, survivor, "ready to serve client requests")
+		check(t, survivor.Signal(syscall.SIGSTOP))
+		emptyDisks(t, emptied...)
+		startTogether(t, emptied...)
+		check(t, survivor.Signal(syscall.SIGCONT))
+		wantExit(t, survivor, "may be the last copy")
+		for _, d := range emptied {
+			putRevision(t, connect(t, "", d), "k")
+		}
+		c.Kill()
+	}
 }
 
 func TestSurvivorIsNotRepairedFromASecondCluster(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice/runtime/internal/remote"
+	"sluice/runtime/settings"
 	"sluice/stages/apply/members"
 )
 
@@ -69,6 +70,10 @@ func (s Self) Superseded(ctx context.Context) bool {
 // knows of the move. A clone would take the original's connections, and vote under its ID.
 func (s Self) CheckNotCloned(ctx context.Context) error {
 	stored, _ := s.Stored.Get(s.Stored.Local())
+	// Without auto, a restart needs neither --name nor the --initial flags, and their defaults identify nobody.
+	if s.Transport == nil && slices.Equal(s.PeerURLs, []string{settings.MustLookup("initial-advertise-peer-urls").Default}) {
+		return nil
+	}
 	if len(s.Stored.List()) < 2 || !stored.Started() || stored.Name == s.Name || shareURL(stored.PeerURLs, s.PeerURLs) ||
 		s.moved(ctx) {
 		return nil

@@ -11,7 +11,7 @@
 // After a refusal, a member stops in three cases, and otherwise reports the peer:
 //
 //   - Its own ID has served from another directory, and it has not served yet. It has lost its data.
-//   - Its own ID has served from another directory, and that cluster still has a leader. It is the second cluster.
+//   - Its own ID has served from another directory, and that cluster still has a quorum. It is the second cluster.
 //   - So many voters serve another cluster that the rest are no quorum. It is a survivor, and changes nothing.
 //
 // A directory that already has data but no readable record, as after an upgrade from etcd, has no ID. It may be the

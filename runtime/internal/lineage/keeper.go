@@ -34,7 +34,9 @@ type Config struct {
 
 	Members   func() *members.Table
 	Revision  func() int64
-	HasLeader func() bool
+	HasLeader func() bool // and is connected to it
+	// Barrier returns once a quorum has confirmed a leader. It may block.
+	Barrier func(ctx context.Context) error
 	// Call sends Call to a peer, if it is connected. It may block.
 	Call func(ctx context.Context, member uint64) error
 }
@@ -50,10 +52,14 @@ type Keeper struct {
 	storing sync.Mutex // guards stored, and is held while the file is written
 	stored  file
 
-	mu      sync.Mutex // guards the rest
-	own     claim      // without Revision and HasLeader
-	rivals  map[uint64]rival
-	verdict error // why the member must stop
+	mu     sync.Mutex // guards the rest
+	own    claim      // without Revision and HasQuorum
+	rivals map[uint64]rival
+	// confirmed is when the last successful barrier began. A learner or a paused member remembers a leader that is gone.
+	confirmed time.Time
+	// challenged says that a peer serves under an ID that this cluster has given to another directory.
+	challenged bool
+	verdict    error // why the member must stop
 }
 
 // Open reads the directory's records, or identifies a new directory.
@@ -95,8 +101,30 @@ func (k *Keeper) Describe() string {
 	defer k.mu.Unlock()
 	k.refresh()
 	c := k.own
-	c.Revision, c.HasLeader = k.cfg.Revision(), k.cfg.HasLeader()
+	c.Revision, c.HasQuorum = k.cfg.Revision(), k.hasQuorum()
 	return c.encode()
+}
+
+// hasQuorum reports whether a quorum has just confirmed this member's cluster. The caller holds mu.
+func (k *Keeper) hasQuorum() bool { return time.Since(k.confirmed) < 2*k.env.Election }
+
+// confirm renews the evidence for hasQuorum, if a peer needs it to stop.
+func (k *Keeper) confirm(ctx context.Context) {
+	k.mu.Lock()
+	needed := k.challenged
+	k.challenged = false
+	k.mu.Unlock()
+	if !needed {
+		return
+	}
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, k.env.Election)
+	defer cancel()
+	if k.cfg.Barrier(ctx) == nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.confirmed = began
+	}
 }
 
 // Conflicts reports whether Admit would refuse a description. It records nothing.
@@ -146,7 +174,8 @@ func (k *Keeper) refuse(peer claim, table *members.Table) {
 			zap.Int64("revision", k.cfg.Revision()))
 	}
 	k.verdict = k.judge(peer, table)
-	if k.verdict != nil || !known || before.Served != now.Served {
+	k.challenged = k.challenged || now.Served && k.own.disowns(peer) && k.cfg.HasLeader() && !k.hasQuorum()
+	if k.verdict != nil || k.challenged || !known || before.Served != now.Served {
 		k.changed.Notify()
 	}
 }
@@ -168,6 +197,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			_ = worker.Sleep(ctx, k.env, k.env.RequestTimeout) // the next Await ends for the same reason
 			k.changed.Notify()
 		}
+		k.confirm(ctx)
 	}
 }
 

@@ -22,7 +22,7 @@ type claim struct {
 	Served map[uint64]directoryID `json:"served,omitempty"`
 
 	Revision  int64 `json:"revision,omitempty"`
-	HasLeader bool  `json:"hasLeader,omitempty"`
+	HasQuorum bool  `json:"hasQuorum,omitempty"` // confirmed just now
 }
 
 func (c claim) encode() string {

@@ -1,7 +1,6 @@
 package lineage
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,9 +18,6 @@ const (
 	// strangerReported is how long a refused peer is reported if this cluster does not list it, and so cannot remove it.
 	strangerReported = time.Hour
 )
-
-// ErrOutnumbered stops a member whose peers serve another cluster under its own cluster's ID.
-var ErrOutnumbered = errors.New("two clusters have the same ID")
 
 // rival is a peer that this member refuses.
 type rival struct {
@@ -45,9 +41,9 @@ func (k *Keeper) judge(peer claim, table *members.Table) error {
 			remote.Hex(k.own.Member), name(peer.Member, table), k.cfg.DataDir, peer.Revision, condition.Runbooks)
 	}
 	// If each remembers the other with different data, nothing shows which cluster came first.
-	if peer.disowns(k.own) && peer.HasLeader && !k.own.disowns(peer) {
-		return fmt.Errorf("%s has revision %d, and this member has revision %d: %w",
-			name(peer.Member, table), peer.Revision, k.cfg.Revision(), retired.ErrSecondCluster)
+	if peer.disowns(k.own) && peer.HasQuorum && !k.own.disowns(peer) {
+		return fmt.Errorf("two clusters have the same ID: %s has revision %d, and this member has revision %d. See %s%s: %w",
+			name(peer.Member, table), peer.Revision, k.cfg.Revision(), condition.Runbooks, runbook, retired.ErrSecondCluster)
 	}
 	var others []string
 	voters := table.Voters()
@@ -60,9 +56,9 @@ func (k *Keeper) judge(peer claim, table *members.Table) error {
 	if len(others) == 0 || len(voters)-len(others) > len(voters)/2 || k.cfg.HasLeader() {
 		return nil
 	}
-	return fmt.Errorf("%w, as when members lose their data and bootstrap again. This member has revision %d of one in "+
-		"%s, which may be the last copy and is unchanged. The other has %s. See %s%s",
-		ErrOutnumbered, k.cfg.Revision(), k.cfg.DataDir, text.List(others), condition.Runbooks, runbook)
+	return fmt.Errorf("two clusters have the same ID, as when members lose their data and bootstrap again. %s holds one "+
+		"of them, at revision %d. It is unchanged, and may be the last copy. The other cluster is on %s. See %s%s",
+		k.cfg.DataDir, k.cfg.Revision(), text.List(others), condition.Runbooks, runbook)
 }
 
 func (k *Keeper) findings() (list []condition.Condition) {
