@@ -202,6 +202,15 @@ func TestBurstTakesAllItsCheckpointsBackInOneEntry(t *testing.T) {
 	}
 }
 
+func TestBurstLengthensAShortLeaseBehindACheckpointedOne(t *testing.T) {
+	m := newLeaders(t, 1, 60, 10)
+	m.run(6 * second)
+	m.core.step(m.now, true, burstMsg{[]int64{1, 2}, &reply{}})
+	if left := m.core.leases[2].expiry - m.now; left < 10*second {
+		t.Errorf("the short lease has %d ns left while its renewal waits", left)
+	}
+}
+
 func TestNoCheckpointIsWrittenWhileAVoterRunsEtcd(t *testing.T) {
 	m := newLeaders(t, 1, 60)
 	mixed := true

@@ -43,8 +43,8 @@ func (c *core) renew(now int64, fresh bool, m renewMsg) {
 }
 
 // renewBurst renews leases up to the first that renew would refuse or keep. Those behind it are not answered: their
-// answers would wait for its own, and the client counts from the answer. Their checkpoints are taken back already, so
-// that their renewals share one commit.
+// answers would wait for its own, and the client counts from the answer. They are lengthened already, and their
+// checkpoints are taken back, so that their renewals share one commit.
 func (c *core) renewBurst(now int64, fresh bool, m burstMsg) {
 	ttls := make([]int64, 0, len(m.ids))
 	for _, id := range m.ids {
@@ -57,9 +57,11 @@ func (c *core) renewBurst(now int64, fresh bool, m burstMsg) {
 		ttls = append(ttls, l.ttl)
 	}
 	for _, id := range m.ids[len(ttls):] {
-		if l := c.leases[id]; c.leading && l != nil && l.lives(now) && !l.unrecorded() {
-			c.lengthen(l, now) // or it would get another checkpoint
-			c.takeBack(l)
+		if l := c.leases[id]; c.leading && l != nil && l.lives(now) {
+			c.lengthen(l, now) // or it could expire during that commit, or get another checkpoint
+			if !l.unrecorded() {
+				c.takeBack(l)
+			}
 		}
 	}
 	c.answer(m.reply, answer{ttls: ttls})
