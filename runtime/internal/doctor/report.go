@@ -18,8 +18,8 @@ const (
 	refused     verdict = "The member cannot start from this directory."
 )
 
-const limits = "Not checked: keys and values have no checksum, so a change that leaves valid data is not seen.\n" +
-	"Scrubbing finds it by comparing members. An older copy of the whole directory also looks sound."
+const limits = "Not checked: if etcd or an older release wrote the database last, keys and values have no checksum.\n" +
+	"Scrubbing finds a change by comparing members. An older copy of the whole directory also looks sound."
 
 const preamble = "Add the member's other flags to the command that starts it, and your credentials to etcdctl.\n" +
 	"Replace any words in capitals; `etcdctl member list` shows IDs, names and URLs."

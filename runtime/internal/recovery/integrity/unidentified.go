@@ -67,6 +67,6 @@ func (g *Guard) logUnidentified() {
 
 func unidentifiedCondition() condition.Condition {
 	return condition.ChangedValue.Bad("{member} has a key or value that changed on its disk, cannot tell which, and " +
-		"takes no backups. Unless its peers confirm or repair its data, restore a backup, or stop it and delete " +
-		"member/snap/" + fileName + " to accept the data.")
+		"takes no backups. If it has peers and stays fenced, repair or replace it. If it is the only voter, restore a " +
+		"backup, or stop it and delete member/snap/" + fileName + " to accept the data.")
 }
