@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"path/filepath"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -13,16 +14,17 @@ import (
 // ForceMark is the file that says that the last start had --force-new-cluster.
 func (s *Storage) ForceMark() string { return filepath.Join(s.cfg.SnapDir, datadir.Forced) }
 
-// ForceIsLeftOver reports whether the last start had --force-new-cluster too, and the member has peers. The flag was
-// then forgotten, and forcing would discard what they have committed since. t is the database's membership.
+// ForceIsLeftOver reports whether the last start had --force-new-cluster too, and there is another voter or a
+// learner that has run. The flag was then forgotten, and forcing would remove them and discard what they have committed
+// since. t is the database's membership.
 func (s *Storage) ForceIsLeftOver(t *members.Table) bool {
 	_, marked, _ := datadir.Read(s.cfg.SnapDir, datadir.Forced) // it has no content
 	if !marked {
 		return false
 	}
 	applied, _ := s.Backend.ConsistentIndex()
-	kept, err := s.survivor(t, applied, s.cfg.LearnersMax) // the log may have added peers that t lacks
-	return err != nil || len(remote.Others(kept.members, s.MemberID)) > 0
+	kept, err := s.survivor(t, applied, s.cfg.LearnersMax) // the log may have added voters that t lacks
+	return err != nil || kept.lossy || slices.ContainsFunc(remote.Others(t.List(), s.MemberID), members.Member.Started)
 }
 
 // RecordForce notes whether this start has --force-new-cluster. Call it once the flag has had its effect. A full disk
