@@ -314,7 +314,7 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 	slow.Test(t)
 	for name, next := range map[string]func(t *testing.T, cfg Config, earlierCopy string) Config{
 		"a new cluster with the same ID": func(t *testing.T, cfg Config, _ string) Config {
-			cfg.DataDir += "-new"
+			cfg.DataDir, cfg.StartEmpty = cfg.DataDir+"-new", true
 			return cfg
 		},
 		"a restore": func(t *testing.T, cfg Config, _ string) Config {

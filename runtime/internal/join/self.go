@@ -71,7 +71,8 @@ func (s Self) Superseded(ctx context.Context) bool {
 func (s Self) CheckNotCloned(ctx context.Context) error {
 	stored, _ := s.Stored.Get(s.Stored.Local())
 	// Without auto, a restart needs neither --name nor the --initial flags, and their defaults identify nobody.
-	if s.Transport == nil && slices.Equal(s.PeerURLs, []string{settings.MustLookup("initial-advertise-peer-urls").Default}) {
+	name, url := settings.MustLookup("name").Default, settings.MustLookup("initial-advertise-peer-urls").Default
+	if s.Transport == nil && (s.Name == name || slices.Equal(s.PeerURLs, []string{url})) {
 		return nil
 	}
 	if len(s.Stored.List()) < 2 || !stored.Started() || stored.Name == s.Name || shareURL(stored.PeerURLs, s.PeerURLs) ||

@@ -45,7 +45,7 @@ func flagsWithValues(help string) (args []string) {
 				value = strings.Trim(value, "'")
 			case kind == "":
 				value = "true"
-			case kind == "DURATION" || kind == "TIME":
+			case kind == "DURATION" || kind == "TIME" || name == "slow-disk":
 				value = "1s"
 			case name == "o" || name == "write-out":
 				value = "json"
