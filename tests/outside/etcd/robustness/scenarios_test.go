@@ -8,6 +8,7 @@ package robustness
 import (
 	"flag"
 	"fmt"
+	"os"
 	"testing"
 
 	"go.etcd.io/etcd/tests/v3/framework/e2e"
@@ -94,10 +95,15 @@ func run(t *testing.T, s scenarios.TestScenario) {
 			return
 		}
 		e2e.BeforeTest(t)
+		s.Cluster.EnvVars = map[string]string{}
+		// failures.txt cannot set the gate itself, because etcd's framework cuts an inherited value at its first "=".
+		if value := os.Getenv("LEASE_CHECKPOINT"); value != "" {
+			s.Cluster.EnvVars["ETCD_FEATURE_GATES"] = "LeaseCheckpoint=" + value
+		}
 		if s.Failpoint == failpoint.BlackholeUntilSnapshot {
 			// The fault only mutes the streams on which a follower responds. etcd never gives them up. Sluice does
 			// after this timeout, and with the default of 5 s often recovers before it needs a snapshot.
-			s.Cluster.EnvVars = map[string]string{"ETCD_RAFT_READ_TIMEOUT": "30s"}
+			s.Cluster.EnvVars["ETCD_RAFT_READ_TIMEOUT"] = "30s"
 		}
 		s.Cluster.Logger = zaptest.NewLogger(t)
 		cluster, err := e2e.NewEtcdProcessCluster(t.Context(), t, e2e.WithConfig(&s.Cluster))
