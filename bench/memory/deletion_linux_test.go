@@ -53,7 +53,7 @@ func TestDeletionOfAnySizeIsDeliveredWithinTheLimit(t *testing.T) {
 		flag string
 	}{
 		"below the usable memory": {40, "--auth-recheck-watches=false"},
-		"below the limit":         {46, "--auth-recheck-watches"},
+		"below the limit":         {46, "--auth-recheck-watches=true"},
 		"above the limit":         {70, "--auth-recheck-watches=false"},
 		"held whole by grpc-go":   {15, "--transport=grpc-go"},
 	} {

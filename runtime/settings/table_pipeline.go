@@ -61,8 +61,9 @@ var operationSpecs = []Spec{
 		Help: "Serve linearizable reads, watches and lease queries while this member is a learner.",
 	},
 	{
-		Name: "auth-recheck-watches", Type: Bool, Field: "AuthRecheckWatches", Shared: true,
-		Help: "Cancel a watch when its user loses the permission to read its keys.",
+		Name: "auth-recheck-watches", Type: Bool, Default: "true", Field: "AuthRecheckWatches", Shared: true,
+		Help: "End a watch or an Observe call when its user loses the permission to read its keys. If false, it goes " +
+			"on receiving new values, as in etcd.",
 	},
 	{
 		Name: "guard-member-add", Type: Bool, Field: "GuardMemberAdd", Shared: true,

@@ -22,7 +22,7 @@ var protections = map[string][]string{
 	"peer-client-cert-auth": {"peer-trusted-ca-file"}, "peer-trusted-ca-file": nil,
 	"peer-crl-file": nil, "peer-cert-allowed-cn": nil, "peer-cert-allowed-hostname": nil,
 
-	"audit-log": nil, "audit-level": nil, "monitor-role": nil, "metrics-page": nil, "auth-recheck-watches": nil,
+	"audit-log": nil, "audit-level": nil, "monitor-role": nil, "metrics-page": nil,
 	"trace-tls": nil, "trace-trusted-ca-file": nil,
 
 	"initial-cluster-state": nil, "backup-dir": nil, "backup-keep": nil,

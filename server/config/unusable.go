@@ -23,12 +23,11 @@ type IgnoredSetting struct {
 
 // safeValues replace an unusable value where the default would drop a protection that the operator may have asked for.
 var safeValues = map[string]string{
-	"audit-level":          "all",
-	"auth-recheck-watches": "true",
-	"guard-member-add":     "true",
-	"learner-first":        "true",
-	"learner-role":         "replica", // never promoted automatically
-	"metrics-page":         "false",
+	"audit-level":      "all",
+	"guard-member-add": "true",
+	"learner-first":    "true",
+	"learner-role":     "replica", // never promoted automatically
+	"metrics-page":     "false",
 }
 
 var errShadowed = errors.New("its flag is set too")

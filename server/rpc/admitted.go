@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 
+	"google.golang.org/grpc/metadata"
+
+	"sluice/server/internal/caller"
 	"sluice/stages/apply/auth"
 )
 
-// admittedKey is the context key of the user name of a call that has been authenticated once and for all.
+// admittedKey is the context key of the auth.Principal of a call that has been authenticated once and for all.
 type admittedKey struct{}
 
 // pinUser authenticates the caller and returns a context for the later steps of a long call. They are checked against
@@ -17,12 +20,31 @@ func (s *Server) pinUser(ctx context.Context) (context.Context, error) {
 	if err != nil || who.User == "" {
 		return ctx, err
 	}
-	return context.WithValue(ctx, admittedKey{}, who.User), nil
+	return context.WithValue(ctx, admittedKey{}, s.principal(ctx, s.authTable(), who)), nil
 }
 
-func admittedUser(ctx context.Context) (name string, ok bool) {
-	name, ok = ctx.Value(admittedKey{}).(string)
-	return name, ok
+func admittedUser(ctx context.Context) (p auth.Principal, ok bool) {
+	p, ok = ctx.Value(admittedKey{}).(auth.Principal)
+	return p, ok
+}
+
+// principal returns the caller of a long call, whom table has admitted as who.
+func (s *Server) principal(ctx context.Context, table *auth.Table, who auth.Identity) auth.Principal {
+	if p, ok := admittedUser(ctx); ok {
+		return p
+	}
+	if who.User == "" { // a certificate will name the user if authentication is enabled during the call
+		p := auth.Principal{Unchecked: true}
+		if s.cfg.ClientCertAuth && len(metadata.ValueFromIncomingContext(ctx, gatewayKey)) == 0 {
+			p.Name, _ = caller.CertificateName(ctx)
+		}
+		return p
+	}
+	md, _ := metadata.FromIncomingContext(ctx)
+	if _, ok := tokenOf(md); ok {
+		return table.LoggedIn(who.User)
+	}
+	return auth.Principal{Name: who.User}
 }
 
 // retryAdmitted repeats a step of an admitted call that raced with a change of users or roles. Such a step had no

@@ -25,8 +25,8 @@ func (s *Server) identity(ctx context.Context) (auth.Identity, error) {
 	if !table.Enabled() {
 		return auth.Identity{}, nil
 	}
-	if name, ok := admittedUser(ctx); ok {
-		return table.Known(name), nil
+	if p, ok := admittedUser(ctx); ok {
+		return table.Identify(p)
 	}
 	md, _ := metadata.FromIncomingContext(ctx)
 	token, ok := tokenOf(md)

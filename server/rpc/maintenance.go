@@ -148,6 +148,10 @@ func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*p
 // Rule: contract/client-api.md section 11.4.
 func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
 	ctx := ss.Context()
+	admitted, err := s.pinUser(ctx)
+	if err != nil {
+		return err
+	}
 	if err := s.adminOr(ctx, s.cfg.BackupRole); err != nil {
 		return err
 	}
@@ -176,6 +180,10 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 		n, err := io.ReadFull(data, blob[:min(left, snapshotBlobBytes)])
 		if err != nil {
 			return fmt.Errorf("read snapshot, %d of %d bytes left: %w", left, size, err)
+		}
+		// The image can be newer than the permissions that admitted the call, above all on a member that was lagging.
+		if err := s.adminOr(admitted, s.cfg.BackupRole); err != nil {
+			return err
 		}
 		left -= int64(n)
 		sum.Write(blob[:n])

@@ -114,7 +114,7 @@ func (s *Server) readAnswer(
 		v.Release()
 	} else {
 		a.Discard()
-		if a, err = s.boundedAnswer(ctx, v, rd, who.User, trip); a == nil {
+		if a, err = s.boundedAnswer(ctx, v, rd, who, trip); a == nil {
 			return nil, err
 		}
 	}
@@ -152,14 +152,14 @@ func (s *Server) requester(ctx context.Context, user string, key []byte) respons
 
 // boundedAnswer makes an answer of any size, and releases v. The answer is nil if it got no share of the budget.
 func (s *Server) boundedAnswer(
-	ctx context.Context, v *apply.View, rd reader, user string, trip *tracing.Trip,
+	ctx context.Context, v *apply.View, rd reader, who auth.Identity, trip *tracing.Trip,
 ) (*response.Builder, error) {
 	bound := min(rd.bound(v), s.cfg.ResponseBytesMax) + headerBytesMax // the builder stores no more
 	a := response.NewBuilder(s.cfg.Buffers, int(bound))
 	a.Limit(s.cfg.ResponseBytesMax)
 	if bound > response.SmallBytesMax {
 		v.Release()
-		r := s.requester(ctx, user, rd.key())
+		r := s.requester(ctx, who.User, rd.key())
 		r.Trip, r.Gate = trip, gates.ReadBudget
 		g, err := s.budget.Acquire(ctx, r, bound, s.cfg.Buffers)
 		if err != nil {
@@ -181,7 +181,13 @@ func (s *Server) boundedAnswer(
 	}
 	a.AppendHeader(s.header(v.KV.Revision()))
 	start := tracing.Clock()
-	err := rd.read(v, a)
+	var err error
+	if who.Revision == 0 { // authentication may have been enabled during the wait; unchanged covers all other callers
+		err = rd.check(v, who)
+	}
+	if err == nil {
+		err = rd.read(v, a)
+	}
 	v.Release()
 	if trip != nil {
 		trip.Work += time.Duration(tracing.Clock() - start)
@@ -198,7 +204,7 @@ const (
 // rangeStream is the state of one RangeStream between its chunks.
 type rangeStream struct {
 	req      *wire.RangeRequest
-	who      auth.Identity
+	user     auth.Principal
 	revision int64 // of all chunks, and of the header
 	pinned   int64 // revision that is read
 	cursor   mvcc.Cursor
@@ -243,7 +249,8 @@ func (s *Server) streamRange(ss grpc.ServerStream, c *call) error {
 		return err
 	}
 	st := &rangeStream{
-		req: &c.rng, who: who, revision: v.KV.Revision(), pinned: c.rng.Revision, keysMax: streamKeysMin, trip: c.told,
+		req: &c.rng, user: s.principal(ctx, v.Auth, who), revision: v.KV.Revision(), pinned: c.rng.Revision,
+		keysMax: streamKeysMin, trip: c.told,
 	}
 	ss.(*countedStream).audited.SetRevision(st.revision)
 	if st.pinned <= 0 {
@@ -270,7 +277,7 @@ func (s *Server) streamRange(ss grpc.ServerStream, c *call) error {
 		}
 		st.adapt(size, s.cfg.RequestBytesMax)
 	}
-	return s.unchanged(who)
+	return nil
 }
 
 // streamSorted answers in one chunk what is sorted by something else than the key: the order of the whole is
@@ -302,7 +309,7 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 	share := min(bound+headerBytesMax, s.cfg.RequestBytesMax+streamValueMax)
 	a := response.NewBuilder(s.cfg.Buffers, 0)
 	if share > response.SmallBytesMax {
-		r := s.requester(ctx, st.who.User, st.req.Key)
+		r := s.requester(ctx, st.user.Name, st.req.Key)
 		r.Streamed = true
 		if st.trip != nil && st.trip.Read == 0 {
 			r.Trip, r.Gate = st.trip, gates.ReadBudget
@@ -317,6 +324,11 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 		}
 	}
 	v, start := s.m.View(), s.cfg.Now()
+	if err := v.Auth.RecheckRange(st.user, st.req.Key, st.req.RangeEnd); err != nil {
+		v.Release()
+		a.Discard()
+		return nil, false, err
+	}
 	a.BorrowFrom(v.KV)
 	last, err := v.KV.RangeChunk(st.req, st.pinned, &st.cursor, st.keysMax, s.budget.ChunkBytes(s.cfg.RequestBytesMax), a)
 	v.Release()

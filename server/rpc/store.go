@@ -15,7 +15,7 @@ import (
 	"sluice/server/internal/drain"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/internal/concurrency"
-	"sluice/server/rpc/internal/watchsend"
+	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -161,12 +161,12 @@ func decoded[M proto.Message](r *response.Message, err error, into M) (M, error)
 type localWatch struct {
 	*watch.Stream
 	s        *Server
-	user     string
+	user     auth.Principal
 	key, end []byte
 }
 
 func (s localStore) Watch(ctx context.Context, r watch.CreateRequest) (concurrency.Watcher, error) {
-	user, err := retryAdmitted(ctx, func() (string, error) { return s.mayWatch(ctx, &r) })
+	user, err := retryAdmitted(ctx, func() (auth.Principal, error) { return s.mayWatch(ctx, &r) })
 	if err != nil {
 		return nil, err
 	}
@@ -188,8 +188,7 @@ func (w *localWatch) Next(ctx context.Context) (*pb.ResponseHeader, []*mvccpb.Ev
 			return nil, nil, stoppedWatch(err)
 		}
 		if w.s.cfg.RecheckWatches {
-			table := w.s.authTable()
-			if err := watchsend.Check(table, table.Known(w.user), w.key, w.end); err != nil {
+			if err := w.s.authTable().RecheckRange(w.user, w.key, w.end); err != nil {
 				return nil, nil, err
 			}
 		}

@@ -115,7 +115,7 @@ func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, c *call)
 		req := r.create
 		// The stage keeps them, and the request's bytes are freed with the next message.
 		req.Key, req.End = bytes.Clone(req.Key), bytes.Clone(req.End)
-		var user string
+		var user auth.Principal
 		if req.Start >= 0 {
 			var err error
 			if user, req.Refuse, err = s.refusesWatch(ctx, c); err != nil {
@@ -131,36 +131,36 @@ func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, c *call)
 	return nil
 }
 
-// refusesWatch returns the caller's user name, and the cancel reason if the create is not permitted. Without
-// RecheckWatches, this is the only check of a watcher's permission.
+// refusesWatch returns the caller, and the cancel reason if the create is not permitted.
 //
 // Rule: contract/client-api.md sections 7.2 and 7.5.
-func (s *Server) refusesWatch(ctx context.Context, c *call) (user, reason string, err error) {
+func (s *Server) refusesWatch(ctx context.Context, c *call) (user auth.Principal, reason string, err error) {
 	user, err = s.mayWatch(ctx, &c.watch.create)
 	if err == nil {
 		s.audit.Request(ctx, c, nil)
 		return user, "", nil
 	}
 	if ctx.Err() != nil {
-		return "", "", ctx.Err()
+		return user, "", ctx.Err()
 	}
 	s.audit.Request(ctx, c, s.status(err))
 	switch {
 	case errors.Is(err, auth.ErrUserEmpty), errors.Is(err, auth.ErrInvalidToken), errors.Is(err, auth.ErrOldRevision):
-		return "", s.status(err).Error(), nil
+		return user, s.status(err).Error(), nil
 	}
-	return "", rpctypes.ErrGRPCPermissionDenied.Error(), nil
+	return user, rpctypes.ErrGRPCPermissionDenied.Error(), nil
 }
 
 // mayWatch checks the caller's right to read what it wants to watch.
-func (s *Server) mayWatch(ctx context.Context, req *watch.CreateRequest) (user string, err error) {
+func (s *Server) mayWatch(ctx context.Context, req *watch.CreateRequest) (auth.Principal, error) {
 	who, err := s.identity(ctx)
 	if err != nil {
-		return "", err
+		return auth.Principal{}, err
 	}
-	err = watchsend.Check(s.authTable(), who, req.Key, req.End)
-	caller.LogDenial(s.logger, s.authTable(), who, req.Key, err)
-	return who.User, err
+	table := s.authTable()
+	err = table.CheckRange(who, watchsend.FirstKey(req.Key), req.End)
+	caller.LogDenial(s.logger, table, who, req.Key, err)
+	return s.principal(ctx, table, who), err
 }
 
 func (s *Server) streamFailed(direction, api string) {

@@ -113,6 +113,9 @@ func (s *Stage) load() error {
 	for _, a := range c.alarms.Alarms() {
 		s.cfg.Metrics.Alarm(a.Member, a.Type, true)
 	}
+	if s.core != nil {
+		c.auth.Succeed(s.core.auth.Table())
+	}
 	s.store, s.core = store, c
 	c.long = s.share
 	s.sealedRevision.Store(s.store.Revision())

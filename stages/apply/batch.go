@@ -71,6 +71,9 @@ func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 	if revision := s.store.Revision(); revision != before && wire.TraceOf(e.Data) != nil {
 		s.cfg.Revisions.Record(e.GetIndex(), revision)
 	}
+	if s.core.auth.Table() != rights {
+		s.publish() // a snapshot of the database must not show a later value while readers see the old permissions
+	}
 	if kind == KindAlarm {
 		s.offerView()
 	}

@@ -157,7 +157,7 @@ func (w watchStream) expectEvent(id, revision int64) {
 
 func TestWatchEndsWithItsPermission(t *testing.T) {
 	t.Parallel()
-	root, alice := guarded(t, "a/", "a0", "--auth-recheck-watches")
+	root, alice := guarded(t, "a/", "a0")
 	must, ctx, read := succeeds(t), t.Context(), clientv3.PermissionType(clientv3.PermRead)
 	must(root.c.RoleGrantPermission(ctx, "hers", "kept", "", read))
 	watch := func(w watchStream, id int64, key string) {
@@ -201,15 +201,32 @@ func TestWatchEndsWithItsPermission(t *testing.T) {
 	refused(t, "observer", err, codes.Unknown, "etcdserver: permission denied")
 }
 
-func TestWatchWithoutUserEndsWhenAuthIsEnabled(t *testing.T) {
+func TestWatchFromBeforeAuthEnableNeedsCredentials(t *testing.T) {
 	t.Parallel()
-	s := serve(t, cheap, "--auth-recheck-watches")
-	events := s.c.Watch(within(t, time.Minute), "k", clientv3.WithCreatedNotify())
-	<-events
-	enableAuth(t.Context(), t, s.c)
-	succeeds(t)(login(t, s.Daemon, "root", "r").Put(t.Context(), "k", "forbidden"))
-	began := testkit.Timeout(t, 30*time.Second)
-	if r, open := <-events; open || began.Err() != nil {
-		t.Errorf("got %+v, want the watch to end", r)
+	s := serve(t, cheap)
+	watch := func(c *clientv3.Client) clientv3.WatchChan {
+		events := c.Watch(within(t, time.Minute), "k", clientv3.WithCreatedNotify())
+		<-events
+		return events
 	}
+	anonymous, prepared := watch(s.c), watch(login(t, s.Daemon, "root", "r"))
+	enableAuth(t.Context(), t, s.c)
+	put, err := login(t, s.Daemon, "root", "r").Put(t.Context(), "k", "secret")
+	testkit.Check(t, err)
+	if r := <-prepared; len(r.Events) != 1 || r.Events[0].Kv.ModRevision != put.Header.Revision {
+		t.Errorf("the client with a password got %+v, want the put", r)
+	}
+	if r := <-anonymous; len(r.Events) > 0 || r.Err() == nil || !strings.Contains(r.Err().Error(), "user name is empty") {
+		t.Errorf("the client without credentials got %+v, want an error that names the cause", r)
+	}
+}
+
+func TestWatchOutlivesItsPermissionWithoutRechecks(t *testing.T) {
+	t.Parallel()
+	root, alice := guarded(t, "a/", "a0", "--auth-recheck-watches=false")
+	hers := alice.stream(t)
+	hers.create(&pb.WatchCreateRequest{Key: []byte("a/k"), WatchId: 1})
+	hers.next()
+	succeeds(t)(root.c.UserDelete(t.Context(), "alice"))
+	hers.expectEvent(1, root.put(t, "a/k", "as in etcd"))
 }

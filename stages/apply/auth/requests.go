@@ -87,7 +87,7 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, erro
 	if s.table.HasUser(r.Name) {
 		return nil, ErrUserAlreadyExists
 	}
-	u := &user{name: r.Name, options: &authpb.UserAddOptions{}}
+	u := &user{name: r.Name, options: &authpb.UserAddOptions{}, created: s.table.revision + 1}
 	proto.Merge(u.options, r.Options) // etcd also stores unknown fields
 	if !u.options.GetNoPassword() {
 		var err error

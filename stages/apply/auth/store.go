@@ -58,7 +58,7 @@ func Load(r backend.Reader, w backend.Writer, tokens Tokens) (*Store, error) {
 			return false
 		}
 		t.users.ReplaceOrInsert(&user{
-			name: string(u.Name), password: u.Password, roles: u.Roles, options: u.Options,
+			name: string(u.Name), password: u.Password, roles: u.Roles, options: u.Options, created: t.revision,
 		})
 		return true
 	})

@@ -19,6 +19,7 @@ type user struct {
 	password []byte // bcrypt text, empty for a user that cannot log in
 	roles    []string
 	options  *authpb.UserAddOptions // stored as received; nil for users created before etcd 3.4
+	created  uint64                 // auth revision at which it was added or loaded; local to this member
 }
 
 // role is immutable: a change makes a new one.

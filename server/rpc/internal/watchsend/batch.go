@@ -15,10 +15,11 @@ const sharedEventBytes = 1 << 10
 
 // batch is the pooled working memory of Send.
 type batch struct {
-	s       *Senders
-	msgs    []watch.Message
-	header  wire.Header
-	encoded []byte // header as a protobuf field; empty if it is out of date
+	s         *Senders
+	msgs      []watch.Message
+	permitted []watch.Message // what a guard leaves of msgs
+	header    wire.Header
+	encoded   []byte // header as a protobuf field; empty if it is out of date
 }
 
 // begin starts a batch, whose headers carry the current term.

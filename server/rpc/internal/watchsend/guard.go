@@ -2,13 +2,16 @@ package watchsend
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/internal/periodic"
@@ -23,29 +26,28 @@ const RecheckHeader = "sluice-recheck-watches"
 // recheckInterval is how soon a watcher without events learns that it has lost its permission.
 const recheckInterval = 250 * time.Millisecond
 
+// errReopen ends a stream whose client may have other credentials than those with which it opened the stream. Clients
+// respond to this code by logging in and resuming their watches, whereas a cancelled watcher is final.
+var errReopen = status.Error(codes.Unavailable, "etcdserver: authentication has changed; open the watch again")
+
 // grant is the permission on which a watcher depends.
 type grant struct {
-	user     string // empty if authentication was disabled
+	user     auth.Principal
 	key, end []byte
 	ended    bool // the client was or will be told that the watcher is cancelled
 }
 
-// Permissions is the part of an auth.Table that decides about watches.
-type Permissions interface {
-	Known(user string) auth.Identity
-	CheckRange(who auth.Identity, key, end []byte) error
+// permissions is the part of an auth.Table that decides about watches.
+type permissions interface {
+	RecheckRange(user auth.Principal, key, end []byte) error
 }
 
-// Check is CheckRange for a watch, whose empty key means the smallest key.
-func Check(table Permissions, who auth.Identity, key, end []byte) error {
+// FirstKey returns the start of a watch's range for a permission check. An empty key means the smallest key.
+func FirstKey(key []byte) []byte {
 	if len(key) == 0 {
-		key = []byte{0}
+		return []byte{0}
 	}
-	return table.CheckRange(who, key, end)
-}
-
-func (g *grant) check(table Permissions) error {
-	return Check(table, table.Known(g.user), g.key, g.end)
+	return key
 }
 
 // guard cancels the watchers of one stream that lose their permission.
@@ -60,8 +62,10 @@ type guard struct {
 	pending   []*grant   // of creates without a response yet, in order
 
 	sending  sync.Mutex // serializes sends on the stream, and guards the rest
-	table    Permissions
+	table    permissions
 	watchers map[int64]*grant
+	ended    int     // how many of watchers have ended
+	reopen   bool    // the stream must end with errReopen
 	revoked  []int64 // watchers whose cancellation is still to be sent
 	partial  *grant  // the watcher whose fragments are being sent; nothing may come between them
 }
@@ -81,15 +85,16 @@ func (g *guard) nextPending() *grant {
 	return p
 }
 
-// filter returns the messages to send instead of in: those of permitted watchers, and cancellations.
-func (g *guard) filter(table Permissions, in []watch.Message) []watch.Message {
+// filter appends to out the messages to send instead of in: those of permitted watchers, and cancellations. After an
+// error, nothing may be sent.
+func (g *guard) filter(table permissions, in, out []watch.Message) ([]watch.Message, error) {
 	if table != g.table {
 		g.table = table
 		for id, p := range g.watchers {
 			g.recheck(id, p)
 		}
 	}
-	out := g.appendCancellations(make([]watch.Message, 0, len(in)))
+	out = g.appendCancellations(out)
 	for _, m := range in {
 		m = g.permittedPart(m)
 		if len(m.Heads) > 0 {
@@ -97,18 +102,34 @@ func (g *guard) filter(table Permissions, in []watch.Message) []watch.Message {
 		}
 		out = g.appendCancellations(out)
 	}
-	return out
+	if g.reopen {
+		return out, errReopen
+	}
+	return out, nil
 }
 
 func (g *guard) recheck(id int64, p *grant) {
-	if !p.ended && p.check(g.table) != nil {
+	if p.ended {
+		return
+	}
+	err := g.table.RecheckRange(p.user, FirstKey(p.key), p.end)
+	switch {
+	case err == nil:
+	case p.user.Unchecked || errors.Is(err, auth.ErrInvalidToken):
+		g.reopen = true
+	default:
 		p.ended = true
+		g.ended++
 		g.revoked = append(g.revoked, id)
 	}
 }
 
 // permittedPart removes the responses of cancelled watchers from m, without modifying its shared slices.
 func (g *guard) permittedPart(m watch.Message) watch.Message {
+	if g.ended == 0 && m.Count > 0 { // the usual case, whose cost does not grow with the number of watchers
+		g.pass(parseHead(m.Heads[len(m.Heads)-1]))
+		return m
+	}
 	all, eventBytes := m.Heads, 0
 	for _, events := range m.Events {
 		eventBytes += len(events)
@@ -135,6 +156,9 @@ func (g *guard) pass(h responseHead) bool {
 		}
 		return true
 	case h.canceled && !h.compacted: // the client asked for it
+		if p := g.watchers[h.id]; p != nil && p.ended {
+			g.ended--
+		}
 		delete(g.watchers, h.id)
 		return true
 	}
@@ -145,7 +169,9 @@ func (g *guard) pass(h responseHead) bool {
 	if p.ended {
 		return false
 	}
-	p.ended, g.partial = h.canceled, nil
+	if p.ended, g.partial = h.canceled, nil; p.ended {
+		g.ended++
+	}
 	if h.fragment {
 		g.partial = p
 	}
@@ -233,10 +259,12 @@ func (w *Stream) sweep() {
 // sendPermitted is send for a guarded stream. The caller holds guard.sending.
 func (w *Stream) sendPermitted(b *batch) error {
 	taken := b.msgs
-	defer func() { b.msgs = taken }()
-	b.msgs = w.guard.filter(w.s.cfg.Auth(), taken)
-	if len(b.msgs) == 0 {
-		return nil
+	permitted, err := w.guard.filter(w.s.cfg.Auth(), taken, b.permitted[:0])
+	if err == nil && len(permitted) > 0 {
+		b.msgs = permitted
+		err = w.send(b)
 	}
-	return w.send(b)
+	clear(permitted)
+	b.msgs, b.permitted = taken, permitted
+	return err
 }

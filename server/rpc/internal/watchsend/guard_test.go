@@ -12,10 +12,8 @@ import (
 // onlyRoot denies everything to other users.
 type onlyRoot struct{}
 
-func (onlyRoot) Known(user string) auth.Identity { return auth.Identity{User: user} }
-
-func (onlyRoot) CheckRange(who auth.Identity, _, _ []byte) error {
-	if who.User != "root" {
+func (onlyRoot) RecheckRange(user auth.Principal, _, _ []byte) error {
+	if user.Name != "root" {
 		return auth.ErrPermissionDenied
 	}
 	return nil
@@ -27,7 +25,7 @@ func TestCancellationWaitsForAnotherWatchersLastFragment(t *testing.T) {
 	table := onlyRoot{}
 	const permitted, revoked = 1, 2
 	g := &guard{table: table, watchers: map[int64]*grant{
-		permitted: {user: "root", key: []byte("k")}, revoked: {user: "deleted", key: []byte("k")},
+		permitted: {user: auth.Principal{Name: "root"}}, revoked: {user: auth.Principal{Name: "deleted"}},
 	}}
 	send := func(heads ...responseHead) (got []responseHead) {
 		m := watch.Message{Count: len(heads)}
@@ -35,7 +33,11 @@ func TestCancellationWaitsForAnotherWatchersLastFragment(t *testing.T) {
 			m.Heads = append(m.Heads,
 				wire.AppendBoolField(wire.AppendIntField(nil, fieldWatchID, h.id), fieldFragment, h.fragment))
 		}
-		for _, out := range g.filter(table, []watch.Message{m}) {
+		filtered, err := g.filter(table, []watch.Message{m}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, out := range filtered {
 			for _, head := range out.Heads {
 				got = append(got, parseHead(head))
 			}

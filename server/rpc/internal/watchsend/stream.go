@@ -9,6 +9,7 @@ import (
 	"sluice/internal/clientapi"
 	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
+	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
 	"sluice/tracing"
 )
@@ -89,8 +90,8 @@ func (w *Stream) Close() {
 // Stage returns a context that ends when the watch stage stops.
 func (w *Stream) Stage() context.Context { return w.s.stageContext(w.st) }
 
-// Create adds a watcher for user, who is empty if authentication is disabled. It retains the keys of r.
-func (w *Stream) Create(r watch.CreateRequest, user string) error {
+// Create adds a watcher for user. It retains the keys of r.
+func (w *Stream) Create(r watch.CreateRequest, user auth.Principal) error {
 	if w.guard != nil {
 		w.guard.expect(&grant{user: user, key: r.Key, end: r.End})
 	}
