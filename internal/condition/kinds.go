@@ -43,7 +43,6 @@ const (
 	OtherCluster    Kind = "other-cluster"
 	Endpoint        Kind = "endpoint"
 	PeerCertificate Kind = "peer-certificate"
-	ArchivedTokens  Kind = "archived-tokens"
 	AuditLog        Kind = "audit-log"
 	Joining         Kind = "joining"
 	Unlisted        Kind = "unlisted"
@@ -168,10 +167,6 @@ var table = []Spec{
 	{
 		Kind: Unrestorable, Runbook: "the-cluster-would-not-come-back",
 		Meaning: "After a total loss, `--initial-restore` would restore other data, or wait.",
-	},
-	{
-		Kind: ArchivedTokens, Runbook: "the-archive-needs-attention",
-		Meaning: "An unencrypted archive receives valid tokens.",
 	},
 	{
 		Kind: Scrub, Runbook: "scrubs-are-overdue", Alerts: "SluiceScrubOverdue",

@@ -174,7 +174,6 @@ func slowFaults() []fault {
 		},
 		{name: "a log output is full", covers: "--log-outputs", kind: "telemetry", alert: "SluiceBlind", inject: fillLog},
 		{name: "the audit log is full", covers: "--audit-log", kind: "audit-log", alert: "SluiceWarning", inject: fillAudit},
-		{name: "the archive has tokens", kind: "archived-tokens", alert: "SluiceWarning", inject: enableAuth},
 	}
 }
 
@@ -477,25 +476,6 @@ func fillLog(t *testing.T, l *lab) func() {
 func fillAudit(t *testing.T, l *lab) func() {
 	undo := l.restart(t, "--audit-log=/dev/full", "--audit-level=all")
 	return then(l.readLast(t), undo)
-}
-
-// enableAuth makes the members with simple tokens archive them, and logs the page in.
-func enableAuth(t *testing.T, l *lab) func() {
-	etcdctl := func(line string) {
-		_, err := l.first.Etcdctl(t.Context(), "", strings.Fields(line)...)
-		testkit.Check(t, err)
-	}
-	etcdctl("user add root:secret")
-	etcdctl("user grant-role root root")
-	etcdctl("auth enable")
-	l.user = "root:secret"
-	mustAwait(t, l.page, `!document.querySelector("#login").hidden`)
-	eval[bool](t, l.page, `(document.querySelector("#user").value = "root",
-		document.querySelector("#password").value = "secret", document.querySelector("#login-form").requestSubmit(), true)`)
-	return func() {
-		etcdctl("auth disable --user " + l.user)
-		l.user = ""
-	}
 }
 
 // holdConnections takes 90 of the 98 client connections that 256 descriptors allow, which leaves Prometheus one.

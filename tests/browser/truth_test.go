@@ -92,7 +92,7 @@ func (l *lab) status(ctx context.Context, t *testing.T, d *process.Daemon) (kind
 	mustAgree := regexp.MustCompile("admission-shares|archive-url|max-learners")
 	for _, f := range status.Findings {
 		kinds = append(kinds, f.Kind)
-		failing = failing || f.Kind != "archived-tokens" && (f.Kind != "settings-differ" || mustAgree.MatchString(f.Text))
+		failing = failing || f.Kind != "settings-differ" || mustAgree.MatchString(f.Text)
 	}
 	if (err != nil) != failing && ctx.Err() == nil {
 		t.Fatalf("sluice status ended with %v for the findings %v", err, status.Findings)

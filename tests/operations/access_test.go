@@ -54,23 +54,12 @@ func TestDeniedWritesNeitherUseNorRevealAPrefixsRule(t *testing.T) {
 
 func TestAdminAcceptsAPasswordOnlyWhereALoginWould(t *testing.T) {
 	t.Parallel()
-	d := testkit.StartMember(t, "--bcrypt-cost=4", "--archive-url="+t.TempDir())
+	d := testkit.StartMember(t, "--bcrypt-cost=4")
 	enableAuth(t, d)
 	check(t, errOf(connect(t, "root", d).UserGrantRole(bounded(t), "app", "root")))
 	s := terminal{t, []string{"ETCDCTL_COMMAND_TIMEOUT=1m", "ETCDCTL_USER=app:" + password}}.
 		with("ETCDCTL_ENDPOINTS=" + d.Client)
 	s.run(0, "tune mailbox-watch=7", "by app from 127.0.0.1")
-	wantTokensFinding := func(want bool) {
-		t.Helper()
-		eventually(t, func(ctx context.Context) error {
-			code, out, errs := s.try(ctx, "status -w json --data-dir "+d.Dir)
-			if want && code != 0 || !strings.Contains(out, `"live"`) || strings.Contains(out, `"archived-tokens"`) != want {
-				return fmt.Errorf("want a finding about archived tokens: %t\n%s%s", want, out, errs)
-			}
-			return nil
-		})
-	}
-	wantTokensFinding(true)
 
 	public, _, err := ed25519.GenerateKey(nil)
 	check(t, err)
@@ -87,7 +76,6 @@ func TestAdminAcceptsAPasswordOnlyWhereALoginWould(t *testing.T) {
 		s.run(1, "usage", refusal)
 		s.run(1, "tune mailbox-watch=8", refusal)
 		wantPage(t, d.Client+"/pipeline.json", nil, http.StatusUnauthorized, "issues no tokens")
-		wantTokensFinding(false)
 	}
 }
 

@@ -88,7 +88,7 @@ func (m *machine) apply(name string, groups []format.Group, to goal) (err error)
 	}()
 	for _, g := range groups {
 		first, last := g.Entries[0].GetIndex(), g.Entries[len(g.Entries)-1].GetIndex()
-		if at := m.point.Index; first <= at && at <= last && !m.point.Matches(format.PositionOf(g.Entries[at-first])) {
+		if at := m.point.Index; first <= at && at <= last && !format.Continues(m.point.Position, g.Entries[at-first]) {
 			return &objectError{name, errors.New("does not continue the base snapshot")}
 		}
 		if last <= m.point.Index || to.reachedBy(m.point) {

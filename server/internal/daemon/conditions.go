@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net/url"
 	"slices"
-	"strings"
 
 	"sluice/internal/condition"
 	"sluice/server/config"
@@ -38,7 +37,6 @@ func (d *Daemon) reportConditions() {
 	set.Probe("credentials", func() []condition.Condition { return findings.Credentials(d.credentialStates()) })
 	set.Probe("clock", d.checkClock)
 	set.Probe("telemetry", d.checkTelemetry)
-	set.Probe("archived-tokens", d.checkArchivedTokens)
 	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
 		set.Probe("peer-certificate", func() []condition.Condition { return d.checkPeerCertificates(listener) })
 	}
@@ -72,16 +70,6 @@ func (d *Daemon) checkTelemetry() []condition.Condition {
 	report, lost := d.traceLoss.Report()
 	return append(findings.Telemetry(exportFailing, logDropping),
 		condition.If(lost && !exportFailing, condition.Telemetry.Warn("{member} %s", report))...)
-}
-
-// checkArchivedTokens warns that the archive gives away simple tokens, whose text is part of a login's entry. It cannot
-// be left out: an archive's positions are checksums of entries, which every reader verifies.
-func (d *Daemon) checkArchivedTokens() []condition.Condition {
-	recipients := strings.TrimSpace(d.cfg.Text("archive-recipient"))
-	readable := d.cfg.Text("archive-url") != "" && (recipients == "" || recipients == "none")
-	return condition.If(readable && d.cfg.TokenKind == "simple" && d.member.Tables().Auth.Enabled(),
-		condition.ArchivedTokens.Warn("The archive is not encrypted, so whoever reads it can use the tokens of "+
-			"logged-in users. Set --archive-recipient, or use JWT tokens."))
 }
 
 func errorText(err error) string {

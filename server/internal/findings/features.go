@@ -38,15 +38,14 @@ func (f Features) checksum(setting string) uint32 {
 	return 0
 }
 
-// NeedsAttention reports whether sluice status fails, given the features of the live members. An unencrypted archive
-// is a choice, and most settings differ on purpose during a rolling change, whose script checks the status after each
-// restart.
+// NeedsAttention reports whether sluice status fails, given the features of the live members. Most settings differ on
+// purpose during a rolling change, whose script checks the status after each restart.
 func NeedsAttention(found []Finding, members []Features) bool {
 	return slices.ContainsFunc(found, func(f Finding) bool {
 		if f.Kind == condition.SettingsDiffer {
 			return differ(members, SharesSetting, "archive-url", "max-learners")
 		}
-		return f.Kind != condition.ArchivedTokens
+		return f.Kind != "archived-tokens" // which members of 0.10.0 report during a rolling upgrade
 	})
 }
 

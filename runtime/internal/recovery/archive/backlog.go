@@ -109,7 +109,7 @@ func (b *backlog) groups(from uint64, end time.Time, bytesMax int64) []mark {
 	if n := slices.IndexFunc(marks, func(m mark) bool { return m.bytes-marks[0].bytes > bytesMax }); n > 0 {
 		marks = marks[:n]
 	}
-	marks = slices.Clone(marks)
+	marks = withoutLastLogins(slices.Clone(marks), from)
 	if first := &marks[0]; first.changed <= from {
 		first.stamp.earliest = first.stamp.time
 	} else if b.forgotten > from { // they are uploaded a second time
@@ -119,6 +119,20 @@ func (b *backlog) groups(from uint64, end time.Time, bytesMax int64) []mark {
 		marks[i].stamp = marks[i].stamp.after(end)
 	}
 	return marks
+}
+
+// withoutLastLogins leaves the logins at the end of a segment to the next one, unless it has nothing else. A member of
+// a release up to 0.10.0 compares the archive's last entry with its log, and a redacted login would make it start a new
+// history.
+func withoutLastLogins(marks []mark, from uint64) []mark {
+	last := marks[len(marks)-1]
+	end := last.index - last.logins
+	if end <= from {
+		return marks
+	}
+	n := slices.IndexFunc(marks, func(m mark) bool { return m.index >= end })
+	marks[n].index, marks[n].logins = end, 0
+	return marks[:n+1]
 }
 
 // lag returns the age of the oldest change that is not archived.

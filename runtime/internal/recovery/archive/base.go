@@ -100,7 +100,7 @@ func (w *baseWriter) copyDatabase(pinned func(format.Position)) error {
 	w.stalled = time.AfterFunc(partTimeout, release)
 	defer w.stalled.Stop()
 	stream.AllowEviction()
-	w.base.Position = w.stage.position(stream.Index, stream.Term)
+	w.base.Position = w.stage.basePosition(stream.Index, stream.Term)
 	pinned(w.base.Root())
 	w.manifest.Bytes, err = stream.WriteTo(w)
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/archive/format"
 	"sluice/mailbox"
 	"sluice/stages/wire"
 )
@@ -29,6 +30,7 @@ type mark struct {
 	// Of all entries since the member started, up to the group's start and its end.
 	bytesBefore, bytes int64
 	changed            uint64 // the last entry that may have changed what a restore keeps
+	logins             uint64 // how many consecutive entries up to index are logins
 	// terms are those of the entries up to index, from the start or the last snapshot received. The WAL can also hold
 	// entries that were never committed, and the term tells them apart. The slice is never modified.
 	terms []wire.TermRun
@@ -88,13 +90,18 @@ func (f *Feed) Applied(e *raftpb.Entry, revision int64, last bool) {
 func (f *Feed) add(e *raftpb.Entry, changed bool) {
 	m, run := &f.current, wire.TermRun{Index: e.GetIndex(), Term: e.GetTerm()}
 	if run.Index != m.index+1 { // a snapshot was installed
-		m.terms, changed = []wire.TermRun{run}, true
+		m.terms, m.logins, changed = []wire.TermRun{run}, 0, true
 	} else if m.terms[len(m.terms)-1].Term != run.Term {
 		m.terms = append(slices.Clip(m.terms[max(len(m.terms)-termsMax, 0):]), run)
 	}
 	m.index, m.bytes = run.Index, m.bytes+int64(len(e.Data))
 	if changed {
 		m.changed = run.Index
+	}
+	if !changed && format.IsLogin(e, &f.request) {
+		m.logins++
+	} else {
+		m.logins = 0
 	}
 }
 

@@ -32,7 +32,8 @@ type segmentWriter struct {
 	idle    *time.Timer // closes the reader; nil before the first read
 	encoder format.Encoder
 	record  []byte
-	end     uint64 // of the last segment
+	request wire.Request // for decoding
+	end     uint64       // of the last segment
 }
 
 func (w *segmentWriter) close() {
@@ -117,6 +118,7 @@ func (w *segmentWriter) encode(
 		}
 		w.record = w.record[:0]
 		for _, last = range entries {
+			last = format.Redact(last, &w.request)
 			w.record = format.AppendEntry(w.record, last)
 			if last.GetIndex() == marks[0].index {
 				w.record, marks = format.AppendGroupEnd(w.record, marks[0].revision, marks[0].stamp.time), marks[1:]

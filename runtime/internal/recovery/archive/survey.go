@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"sluice/internal/archive/format"
@@ -246,20 +247,34 @@ func (s *Stage) inLog(ctx context.Context, p format.Position, terms []wire.TermR
 	if err := s.cfg.AwaitStored(ctx, p.Index); err != nil {
 		return false, err
 	}
-	local := s.position(p.Index, p.Term)
-	if !local.Matches(p) {
+	e := s.entry(p.Index, p.Term)
+	if e == nil {
+		return false, nil
+	}
+	// Releases up to 0.10.0 did not redact logins.
+	if !p.Matches(format.PositionOf(format.Redact(e, new(wire.Request)))) && !p.Matches(format.PositionOf(e)) {
 		return false, errDiverged
 	}
-	return local.Hash != 0 && p.Hash != 0, nil
+	return p.Hash != 0 || format.IsLogin(e, new(wire.Request)), nil
 }
 
-// position returns the position of an entry, without a hash if the WAL does not have it.
-func (s *Stage) position(index, term uint64) format.Position {
+// basePosition returns the position of a base at an entry. It has no hash if the WAL lacks the entry. Neither has that
+// of a login: releases up to 0.10.0 would take the hash of the redacted entry for a diverged log.
+func (s *Stage) basePosition(index, term uint64) format.Position {
+	e := s.entry(index, term)
+	if e == nil || format.IsLogin(e, new(wire.Request)) {
+		return format.Position{Index: index, Term: term}
+	}
+	return format.PositionOf(e)
+}
+
+// entry returns an entry of the WAL, or nil if the WAL does not have it.
+func (s *Stage) entry(index, term uint64) *raftpb.Entry {
 	reader := s.cfg.NewReader()
 	defer reader.Close()
 	entries, err := reader.Read(index, index, []wire.TermRun{{Index: index, Term: term}}, 0)
 	if err != nil {
-		return format.Position{Index: index, Term: term}
+		return nil
 	}
-	return format.PositionOf(entries[0])
+	return wire.NewEntry(entries[0].GetType(), entries[0].GetTerm(), index, slices.Clone(entries[0].Data))
 }

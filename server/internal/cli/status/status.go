@@ -41,8 +41,8 @@ var helpPage = help.Page{
 
 Shows what needs attention in a cluster, and each member's state and database, as one member sees
 them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if nothing
-needs attention, 1 if something does, and 2 for a usage error. Notices, the finding
-archived-tokens and most differences in settings are shown, but leave the status at 0.
+needs attention, 1 if something does, and 2 for a usage error. Notices and most differences in
+settings are shown, but leave the status at 0.
 
   sluice status --data-dir /var/lib/etcd
   sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch`,
