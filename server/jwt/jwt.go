@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/keyfile"
-	"sluice/server/internal/caller"
+	"sluice/internal/text"
 	"sluice/stages/apply/auth"
 )
 
@@ -160,7 +160,7 @@ func (t *Tokens) Resolve(_ *auth.Table, token string) (auth.Identity, bool) {
 	var say claims
 	key := func(*jwt.Token) (any, error) { return keys.verify, nil }
 	if _, err := t.parser.ParseWithClaims(token, &say, key); err != nil {
-		t.log.Warn("failed to parse a JWT token", zap.String("error", caller.Clip(err.Error())))
+		t.log.Warn("failed to parse a JWT token", zap.String("error", text.Clip(err.Error())))
 		return auth.Identity{}, false
 	}
 	if say.Username == nil {

@@ -59,8 +59,15 @@ func (s *authServer) AuthDisable(ctx context.Context, r *pb.AuthDisableRequest) 
 
 // AuthStatus reports whether authentication is on.
 func (s *authServer) AuthStatus(ctx context.Context, r *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
-	return authCall(s, ctx, &pb.InternalRaftRequest{AuthStatus: r},
+	out, err := authCall(s, ctx, &pb.InternalRaftRequest{AuthStatus: r},
 		func(o *pb.AuthStatusResponse, h *pb.ResponseHeader) { o.Header = h })
+	if errors.Is(err, auth.ErrUserEmpty) { // anyone may ask, and the refusal to propose came after a read barrier
+		table := s.authTable()
+		return &pb.AuthStatusResponse{
+			Header: s.messageHeader(s.revision()), Enabled: table.Enabled(), AuthRevision: table.Revision(),
+		}, nil
+	}
+	return out, err
 }
 
 // Authenticate checks a password and proposes the login. When users have changed between the check and its
@@ -203,8 +210,12 @@ func (s *Server) hash(ctx context.Context, password string) (hashed string, err 
 
 // UserGet lists the roles of a user.
 func (s *authServer) UserGet(ctx context.Context, r *pb.AuthUserGetRequest) (*pb.AuthUserGetResponse, error) {
-	return authCall(s, ctx, &pb.InternalRaftRequest{AuthUserGet: r},
+	out, err := authCall(s, ctx, &pb.InternalRaftRequest{AuthUserGet: r},
 		func(o *pb.AuthUserGetResponse, h *pb.ResponseHeader) { o.Header = h })
+	if r.Name == "" && errors.Is(err, auth.ErrUserEmpty) { // to etcd, the caller asks about itself
+		return nil, auth.ErrUserNotFound
+	}
+	return out, err
 }
 
 // UserList lists all users.

@@ -19,6 +19,7 @@ import (
 	"sluice/server/rpc/internal/release"
 	"sluice/server/rpc/internal/writebudget"
 	"sluice/stages/apply"
+	"sluice/stages/apply/auth"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -97,7 +98,11 @@ func (s *Server) serveTxn(ctx context.Context, c *call) (*response.Message, erro
 		return nil, err
 	}
 	readPresent(&c.txn)
-	return s.write(ctx, &c.proposal)
+	r, err := s.write(ctx, &c.proposal)
+	if errors.Is(err, auth.ErrUserEmpty) && needsNoUser(s.authTable(), &c.txn) {
+		return s.readTxn(ctx, c, true) // the refusal to propose came after a read barrier
+	}
+	return r, err
 }
 
 func (s *Server) serveCompact(ctx context.Context, c *call) (*response.Message, error) {
@@ -177,7 +182,12 @@ func (s *Server) submit(ctx context.Context, r *wire.Request, lane propose.Lane)
 	if r.Trip != nil {
 		r.Trip.User = r.Username
 	}
-	res, err = s.m.Propose(ctx, r, lane)
+	if r.Username == "" {
+		err = s.refuseAnonymous(ctx)
+	}
+	if err == nil {
+		res, err = s.m.Propose(ctx, r, lane)
+	}
 	if r.Trip != nil {
 		r.Trip.Revision = res.Revision
 	}
@@ -218,8 +228,10 @@ func (s *Server) quota(ctx context.Context, cost int64) error {
 	if quota <= 0 || total+cost < quota {
 		return nil
 	}
-	if err := runtime.RaiseNoSpace(ctx, s.m, s.logger); err != nil {
-		return err
+	if s.known(ctx) == nil { // a caller without a user must not stop everybody's writes
+		if err := runtime.RaiseNoSpace(ctx, s.m, s.logger); err != nil {
+			return err
+		}
 	}
 	return &propose.Refused{Gate: gateQuota, Limit: quota, Value: total, Reason: apply.ErrNoSpace}
 }

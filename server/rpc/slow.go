@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc/peer"
 
+	"sluice/internal/text"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/internal/requesttext"
 	"sluice/stages/wire"
@@ -52,7 +53,8 @@ func (s *Server) logSlowRead(prefix, request, response string, took time.Duratio
 	s.meters.slow.Add(1)
 	fields := []zap.Field{
 		zap.Duration("took", took), zap.Duration("expected-duration", s.WarnApply()),
-		zap.String("prefix", prefix), zap.String("request", request), zap.String("response", response),
+		zap.String("prefix", prefix), zap.String("request", text.ClipRequest(request)),
+		zap.String("response", response),
 	}
 	if err != nil {
 		fields = append(fields, zap.Error(err))
@@ -81,7 +83,7 @@ func (s *Server) logStats(
 		zap.String("response type", m.name),
 		zap.Int64("request count", st.requests), zap.Int64("request size", st.requestBytes),
 		zap.Int64("response count", st.responses), zap.Int64("response size", st.responseBytes),
-		zap.String("request content", st.content))
+		zap.String("request content", text.ClipRequest(st.content)))
 }
 
 // callStats is what a "request stats" line tells of a KV call; -1 stands for unknown.

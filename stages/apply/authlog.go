@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/stages/apply/auth"
 	"sluice/stages/wire"
 )
@@ -20,17 +21,22 @@ func logAuth(log *zap.Logger, r *wire.Request, before, after *auth.Table, err er
 	case errors.Is(err, auth.ErrOldRevision):
 		log.Warn("request auth revision is less than current node auth revision",
 			zap.Uint64("current node auth revision", before.Revision()), zap.Uint64("request auth revision", r.AuthRevision),
-			zap.ByteString("request key", firstKey(wire.RequestOp{Put: r.Put, Delete: r.DeleteRange, Txn: r.Txn})),
+			clipped("request key", firstKey(wire.RequestOp{Put: r.Put, Delete: r.DeleteRange, Txn: r.Txn})),
 			zap.Error(err))
 	case errors.Is(err, auth.ErrPermissionDenied) && !before.HasUser(r.Username):
-		log.Error("cannot find a user for permission check", zap.String("user-name", r.Username))
+		log.Error("cannot find a user for permission check", clipped("user-name", r.Username))
 	case errors.Is(err, auth.ErrUserNotFound) && r.Other.GetAuthRoleGet() != nil:
 		log.Warn("'has-role' requested for non-existing user",
-			zap.String("user-name", r.Username), zap.String("role-name", r.Other.AuthRoleGet.Role))
+			clipped("user-name", r.Username), clipped("role-name", r.Other.AuthRoleGet.Role))
 	case err == nil:
 		logUserChange(log, r.Other, before, after)
 		logRoleChange(log, r.Other)
 	}
+}
+
+// clipped is the field for a key or name.
+func clipped[T string | []byte](field string, name T) zap.Field {
+	return zap.String(field, text.Clip(name))
 }
 
 // firstKey returns the key whose permission is checked first, or nil.
@@ -58,19 +64,22 @@ func firstKey(op wire.RequestOp) []byte {
 func logRootProtected(log *zap.Logger, r *pb.InternalRaftRequest) {
 	switch {
 	case r.AuthUserDelete != nil:
-		log.Error("cannot delete 'root' user", zap.String("user-name", r.AuthUserDelete.Name))
+		log.Error("cannot delete 'root' user", clipped("user-name", r.AuthUserDelete.Name))
 	case r.AuthUserRevokeRole != nil:
 		log.Error("'root' user cannot revoke 'root' role",
-			zap.String("user-name", r.AuthUserRevokeRole.Name), zap.String("role-name", r.AuthUserRevokeRole.Role))
+			clipped("user-name", r.AuthUserRevokeRole.Name), clipped("role-name", r.AuthUserRevokeRole.Role))
 	case r.AuthRoleDelete != nil:
-		log.Error("cannot delete 'root' role", zap.String("role-name", r.AuthRoleDelete.Role))
+		log.Error("cannot delete 'root' role", clipped("role-name", r.AuthRoleDelete.Role))
 	}
 }
 
 func logUserChange(log *zap.Logger, r *pb.InternalRaftRequest, before, after *auth.Table) {
-	user := func(name string) zap.Field { return zap.String("user-name", name) }
+	user := func(name string) zap.Field { return clipped("user-name", name) }
 	roles := func(field string, t *auth.Table, name string) zap.Field {
 		list, _ := t.UserRoles(name) // the request has succeeded, so the user exists
+		for i := range list {
+			list[i] = text.Clip(list[i])
+		}
 		return zap.Strings(field, list)
 	}
 	switch {
@@ -91,32 +100,32 @@ func logUserChange(log *zap.Logger, r *pb.InternalRaftRequest, before, after *au
 	case r.AuthUserGrantRole != nil && before.Revision() == after.Revision():
 		g := r.AuthUserGrantRole
 		log.Warn("ignored grant role request to a user",
-			user(g.User), roles("user-roles", after, g.User), zap.String("duplicate-role-name", g.Role))
+			user(g.User), roles("user-roles", after, g.User), clipped("duplicate-role-name", g.Role))
 	case r.AuthUserGrantRole != nil:
 		g := r.AuthUserGrantRole
 		log.Info("granted a role to a user",
-			user(g.User), roles("user-roles", after, g.User), zap.String("added-role-name", g.Role))
+			user(g.User), roles("user-roles", after, g.User), clipped("added-role-name", g.Role))
 	case r.AuthUserRevokeRole != nil:
 		g := r.AuthUserRevokeRole
 		log.Info("revoked a role from a user", user(g.Name), roles("old-user-roles", before, g.Name),
-			roles("new-user-roles", after, g.Name), zap.String("revoked-role-name", g.Role))
+			roles("new-user-roles", after, g.Name), clipped("revoked-role-name", g.Role))
 	}
 }
 
 func logRoleChange(log *zap.Logger, r *pb.InternalRaftRequest) {
 	switch {
 	case r.AuthRoleAdd != nil:
-		log.Info("created a role", zap.String("role-name", r.AuthRoleAdd.Name))
+		log.Info("created a role", clipped("role-name", r.AuthRoleAdd.Name))
 	case r.AuthRoleDelete != nil:
-		log.Info("deleted a role", zap.String("role-name", r.AuthRoleDelete.Role))
+		log.Info("deleted a role", clipped("role-name", r.AuthRoleDelete.Role))
 	case r.AuthRoleGrantPermission != nil: // etcd calls the role a user here
 		g := r.AuthRoleGrantPermission
 		log.Info("granted/updated a permission to a user",
-			zap.String("user-name", g.Name), zap.Stringer("permission-name", g.Perm.GetPermType()),
-			zap.ByteString("key", g.Perm.GetKey()), zap.ByteString("range-end", g.Perm.GetRangeEnd()))
+			clipped("user-name", g.Name), zap.Stringer("permission-name", g.Perm.GetPermType()),
+			clipped("key", g.Perm.GetKey()), clipped("range-end", g.Perm.GetRangeEnd()))
 	case r.AuthRoleRevokePermission != nil:
 		g := r.AuthRoleRevokePermission
 		log.Info("revoked a permission on range",
-			zap.String("role-name", g.Role), zap.ByteString("key", g.Key), zap.ByteString("range-end", g.RangeEnd))
+			clipped("role-name", g.Role), clipped("key", g.Key), clipped("range-end", g.RangeEnd))
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/text"
 	"sluice/stages/wire"
 )
 
@@ -25,7 +26,7 @@ func (s *Stage) WarningDuration() time.Duration { return time.Duration(s.slowest
 //
 // Rule: contract/operations.md section 6.3.
 func (s *Stage) warn(took time.Duration, r *wire.Request, res *wire.Result) {
-	request := describe(r)
+	request := text.ClipRequest(describe(r))
 	response := fmt.Sprintf("size:%d", len(res.Body)+proto.Size(res.Message))
 	if res.Err != nil {
 		s.log.Warn("failed to apply request", zap.Duration("took", took), zap.String("request", request),
@@ -46,12 +47,12 @@ func (s *Stage) warn(took time.Duration, r *wire.Request, res *wire.Result) {
 	s.log.Warn("apply request took too long", fields...)
 }
 
-// describe writes r with its values replaced by their sizes.
+// describe writes r with its values replaced by their sizes, and its keys clipped.
 func describe(r *wire.Request) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "header:<ID:%d", r.ID)
 	if r.Username != "" {
-		fmt.Fprintf(&b, " username:%q auth_revision:%d", r.Username, r.AuthRevision)
+		fmt.Fprintf(&b, " username:%q auth_revision:%d", text.Clip(r.Username), r.AuthRevision)
 	}
 	b.WriteString(" > ")
 	switch {
@@ -70,14 +71,14 @@ func describe(r *wire.Request) string {
 }
 
 func describeInterval(b *strings.Builder, key, end []byte) {
-	fmt.Fprintf(b, "key:%q ", key)
+	fmt.Fprintf(b, "key:%q ", text.Clip(key))
 	if len(end) > 0 {
-		fmt.Fprintf(b, "range_end:%q ", end)
+		fmt.Fprintf(b, "range_end:%q ", text.Clip(end))
 	}
 }
 
 func describePut(b *strings.Builder, r *wire.PutRequest) {
-	fmt.Fprintf(b, "put:<key:%q value_size:%d ", r.Key, len(r.Value))
+	fmt.Fprintf(b, "put:<key:%q value_size:%d ", text.Clip(r.Key), len(r.Value))
 	if r.Lease != 0 {
 		fmt.Fprintf(b, "lease:%d ", r.Lease)
 	}

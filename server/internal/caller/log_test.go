@@ -19,7 +19,7 @@ func TestACallerCannotMakeALogLineLong(t *testing.T) {
 		t.Fatalf("%d lines, want 2", logged.Len())
 	}
 	for _, line := range logged.All() {
-		if n := len(line.Context[0].String); n == 0 || n > 2*fieldBytesMax {
+		if n := len(line.Context[0].String); n == 0 || n > 512 {
 			t.Errorf("%s: a field has %d bytes", line.Message, n)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/internal/clientapi"
+	"sluice/internal/text"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -73,8 +74,8 @@ func (q *queue) release(ctx context.Context, key []byte, created *int64) (*pb.Re
 
 // createdAfterCall reports whether a key is newer than the revision that a proxy has given to the call.
 func createdAfterCall(ctx context.Context, state KeyState) bool {
-	return slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, clientapi.UnlockAsOfKey), func(text string) bool {
-		revision, err := strconv.ParseInt(text, 10, 64)
+	return slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, clientapi.UnlockAsOfKey), func(value string) bool {
+		revision, err := strconv.ParseInt(value, 10, 64)
 		return err == nil && state.CreateRevision > revision
 	})
 }
@@ -96,7 +97,7 @@ func (q *queue) withdraw(ctx context.Context, p *entry) {
 		}
 	}
 	q.logger.Warn("the key of a wait that was given up remains until its lease ends",
-		zap.ByteString("key", p.key), zap.Error(err))
+		zap.String("key", text.Clip(p.key)), zap.Error(err))
 }
 
 // withdrawal returns a transaction that deletes the key of p unless another call may have returned it as held. It is

@@ -1,17 +1,18 @@
-// Package requesttext formats key-value requests for the log, as etcd does. It never includes stored values.
+// Package requesttext formats key-value requests for the log, as etcd does. It clips keys, and omits values.
 package requesttext
 
 import (
 	"strconv"
 	"strings"
 
+	"sluice/internal/text"
 	"sluice/stages/wire"
 )
 
-// text collects fields in protobuf's text format. It omits empty ones.
-type text struct{ strings.Builder }
+// fields collects fields in protobuf's text format. It omits empty ones.
+type fields struct{ strings.Builder }
 
-func (t *text) field(name, value string) {
+func (t *fields) field(name, value string) {
 	if t.Len() > 0 {
 		t.WriteByte(' ')
 	}
@@ -20,25 +21,25 @@ func (t *text) field(name, value string) {
 	t.WriteString(value)
 }
 
-func (t *text) bytes(name string, v []byte) {
+func (t *fields) bytes(name string, v []byte) {
 	if len(v) > 0 {
-		t.field(name, strconv.Quote(string(v)))
+		t.field(name, strconv.Quote(text.Clip(v)))
 	}
 }
 
-func (t *text) int(name string, v int64) {
+func (t *fields) int(name string, v int64) {
 	if v != 0 {
 		t.field(name, strconv.FormatInt(v, 10))
 	}
 }
 
-func (t *text) bool(name string, v bool) {
+func (t *fields) bool(name string, v bool) {
 	if v {
 		t.field(name, "true")
 	}
 }
 
-func (t *text) enum(name string, v int32, names ...string) {
+func (t *fields) enum(name string, v int32, names ...string) {
 	if v > 0 && int(v) < len(names) {
 		t.field(name, names[v])
 	}
@@ -46,7 +47,7 @@ func (t *text) enum(name string, v int32, names ...string) {
 
 // Range formats a range request.
 func Range(r *wire.RangeRequest) string {
-	var t text
+	var t fields
 	t.bytes("key", r.Key)
 	t.bytes("range_end", r.RangeEnd)
 	t.int("limit", r.Limit)
@@ -65,7 +66,7 @@ func Range(r *wire.RangeRequest) string {
 
 // Put formats a put, with the size of its value.
 func Put(r *wire.PutRequest) string {
-	var t text
+	var t fields
 	t.bytes("key", r.Key)
 	t.int("value_size", int64(len(r.Value)))
 	t.int("lease", r.Lease)
@@ -77,7 +78,7 @@ func Put(r *wire.PutRequest) string {
 
 // Delete formats a delete request.
 func Delete(r *wire.DeleteRangeRequest) string {
-	var t text
+	var t fields
 	t.bytes("key", r.Key)
 	t.bytes("range_end", r.RangeEnd)
 	t.bool("prev_kv", r.PrevKV)
@@ -86,7 +87,7 @@ func Delete(r *wire.DeleteRangeRequest) string {
 
 // Txn formats a transaction and its nested operations.
 func Txn(r *wire.TxnRequest) string {
-	var t text
+	var t fields
 	var compares []string
 	for i := range r.Compare {
 		compares = append(compares, describeCompare(&r.Compare[i]))
@@ -98,7 +99,7 @@ func Txn(r *wire.TxnRequest) string {
 }
 
 func describeCompare(c *wire.Compare) string {
-	var t text
+	var t fields
 	t.enum("result", c.Result, "EQUAL", "GREATER", "LESS", "NOT_EQUAL")
 	t.enum("target", c.Target, "VERSION", "CREATE", "MOD", "VALUE", "LEASE")
 	t.bytes("key", c.Key)
@@ -119,7 +120,7 @@ func describeCompare(c *wire.Compare) string {
 }
 
 func describeOps(ops []wire.RequestOp) string {
-	var t text
+	var t fields
 	for i := range ops {
 		switch op := &ops[i]; {
 		case op.Range != nil:

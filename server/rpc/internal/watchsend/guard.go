@@ -39,6 +39,7 @@ type grant struct {
 
 // permissions is the part of an auth.Table that decides about watches.
 type permissions interface {
+	Enabled() bool
 	RecheckRange(user auth.Principal, key, end []byte) error
 }
 
@@ -115,6 +116,7 @@ func (g *guard) recheck(id int64, p *grant) {
 	err := g.table.RecheckRange(p.user, FirstKey(p.key), p.end)
 	switch {
 	case err == nil:
+		p.user.Unchecked = p.user.Unchecked && !g.table.Enabled()
 	case p.user.Unchecked || errors.Is(err, auth.ErrInvalidToken):
 		g.reopen = true
 	default:

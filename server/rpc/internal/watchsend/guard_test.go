@@ -12,6 +12,8 @@ import (
 // onlyRoot denies everything to other users.
 type onlyRoot struct{}
 
+func (onlyRoot) Enabled() bool { return true }
+
 func (onlyRoot) RecheckRange(user auth.Principal, _, _ []byte) error {
 	if user.Name != "root" {
 		return auth.ErrPermissionDenied
