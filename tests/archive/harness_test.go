@@ -204,13 +204,18 @@ func (w *world) wantRestorable(want hash) {
 	w.Helper()
 	d := &process.Daemon{Name: "m1", Peer: "http://127.0.0.1:1", Dir: w.TempDir()} // it is never started
 	w.restore(d, "--bump-revision=0", fmt.Sprint("--to-revision=", want.HashRevision))
-	database := filepath.Join(d.Dir, "member", "snap", "db")
-	out, err := exec.CommandContext(w.bounded(), process.NeedOracle(w).Etcdutl, "hashkv", "-w=json", database).Output()
-	w.check(err)
-	var got hash
-	w.check(json.Unmarshal(out, &got))
-	if got != want {
+	if got := w.hashOf(d.Dir); got != want {
 		w.Errorf("the restore has %+v, and the cluster had %+v", got, want)
 	}
 	w.check(os.RemoveAll(d.Dir))
+}
+
+// hashOf returns the hash of a data directory, by etcdutl.
+func (w *world) hashOf(dir string) (h hash) {
+	w.Helper()
+	database := filepath.Join(dir, "member", "snap", "db")
+	out, err := exec.CommandContext(w.bounded(), process.NeedOracle(w).Etcdutl, "hashkv", "-w=json", database).Output()
+	w.check(err)
+	w.check(json.Unmarshal(out, &h))
+	return h
 }

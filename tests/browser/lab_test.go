@@ -29,7 +29,6 @@ type lab struct {
 	ca          *process.Identity
 	delaySyncs  func(time.Duration) // of last
 	stray       string              // a further endpoint for sluice status, if any
-	user        string              // NAME:PASSWORD for sluice status, while authentication is on
 
 	page   *tab
 	alerts prometheus

@@ -80,9 +80,6 @@ func (l *lab) status(ctx context.Context, t *testing.T, d *process.Daemon) (kind
 	t.Helper()
 	endpoints := strings.TrimSuffix(d.Client+","+l.stray, ",")
 	args := []string{"status", "--endpoint", endpoints, "-o", "json"}
-	if l.user != "" {
-		args = append(args, "--user", l.user)
-	}
 	out, err := exec.CommandContext(ctx, testkit.Sluice(t), args...).Output()
 	var status struct{ Findings []struct{ Kind, Text string } }
 	if err := json.Unmarshal(out, &status); err != nil {

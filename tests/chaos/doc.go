@@ -10,4 +10,5 @@
 //	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h
 //	go test ./tests/chaos -run LeasesEndOnTime -lease-rounds 200 -seed 0 -timeout 1h
 //	go test ./tests/chaos -run LockHasOneHolder -v -acquisitions 100000 -seed 0 -timeout 1h
+//	go test ./tests/chaos -run RevokedMeansRevoked -v -revocation-rounds 80 -seed 0 -timeout 1h
 package chaos

@@ -462,10 +462,10 @@ func TestBC51(t *testing.T) {
 	}
 }
 
-// Rights are looked at when a watch is made. One that is open goes on when they are taken away, as etcd's does.
+// Without rechecks, an open watch goes on when its permission is revoked, as in etcd.
 func TestBC52(t *testing.T) {
 	t.Parallel()
-	root, alice := guarded(t, "a/", "a0")
+	root, alice := guarded(t, "a/", "a0", "--auth-recheck-watches=false")
 	ctx := within(t, 20*time.Second)
 	w := alice.stream(t)
 	r := &pb.WatchCreateRequest{Key: []byte("a/"), RangeEnd: []byte("a0")}

@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,7 +34,7 @@ func succeeds(t *testing.T) func(response any, err error) {
 func fixedToken(t *testing.T, alice *server) (*grpc.ClientConn, context.Context) {
 	t.Helper()
 	conn, err := grpc.NewClient(strings.TrimPrefix(alice.c.Endpoints()[0], "http://"),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(64<<10))
 	succeeds(t)(conn, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	ctx := within(t, time.Minute)
@@ -221,12 +222,25 @@ func TestWatchFromBeforeAuthEnableNeedsCredentials(t *testing.T) {
 	}
 }
 
-func TestWatchOutlivesItsPermissionWithoutRechecks(t *testing.T) {
+func TestRangeStreamEndsWithItsPermission(t *testing.T) {
 	t.Parallel()
-	root, alice := guarded(t, "a/", "a0", "--auth-recheck-watches=false")
-	hers := alice.stream(t)
-	hers.create(&pb.WatchCreateRequest{Key: []byte("a/k"), WatchId: 1})
-	hers.next()
-	succeeds(t)(root.c.UserDelete(t.Context(), "alice"))
-	hers.expectEvent(1, root.put(t, "a/k", "as in etcd"))
+	root, alice := guarded(t, "a/", "a0")
+	const total = 64 // more than the stream's buffers hold
+	for i := range total {
+		root.put(t, fmt.Sprint("a/", i), strings.Repeat("v", 512<<10))
+	}
+	conn, ctx := fixedToken(t, alice)
+	stream, err := pb.NewKVClient(conn).RangeStream(ctx, &pb.RangeRequest{Key: []byte("a/"), RangeEnd: []byte("a0")})
+	succeeds(t)(stream, err)
+	r, err := stream.Recv()
+	succeeds(t)(r, err)
+	succeeds(t)(root.c.UserRevokeRole(t.Context(), "alice", "hers"))
+	received := 0
+	for ; err == nil; r, err = stream.Recv() {
+		received += len(r.RangeResponse.Kvs)
+	}
+	denied(t, "the range stream", err)
+	if received == total {
+		t.Error("the stream delivered all keys")
+	}
 }
