@@ -171,7 +171,8 @@ func (g *guard) pass(h responseHead) bool {
 	if p.ended {
 		return false
 	}
-	if p.ended, g.partial = h.canceled, nil; p.ended {
+	p.ended, g.partial = h.canceled, nil
+	if p.ended {
 		g.ended++
 	}
 	if h.fragment {
