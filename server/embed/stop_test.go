@@ -3,6 +3,7 @@ package embed_test
 import (
 	"bufio"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -16,7 +17,10 @@ import (
 	"sluice/server/embed"
 )
 
-const createWatch = `{"create_request":{"key":"YQ=="}}`
+const (
+	createWatch     = `{"create_request":{"key":"YQ=="}}`
+	unavailableLine = `{"error":{"code":14,`
+)
 
 // onEveryHTTPServer runs a test for each server that can get a JSON request. The member's grace never ends.
 func onEveryHTTPServer(t *testing.T, test func(*testing.T, *embed.Member, *http.Client)) {
@@ -96,10 +100,14 @@ func TestCloseDoesNotWaitForOpenEndedCalls(t *testing.T) {
 			openStream(t, c, url+"/v3/watch", createWatch), openStream(t, c, url+"/v3beta/watch?x", createWatch),
 			openStream(t, c, url+"/v3/election/observe", name),
 		}
-		locked := make(chan error, 1)
+		locked := make(chan string, 1)
 		go func() {
-			_, err := postJSON(t, c, url+"/v3/lock/lock", name)
-			locked <- err
+			var text []byte
+			body, err := postJSON(t, c, url+"/v3/lock/lock", name)
+			if err == nil {
+				text, err = io.ReadAll(body)
+			}
+			locked <- fmt.Sprint(string(text), err)
 		}()
 		wait.For(t, "the second lock request", func() bool {
 			r, err := local.Get(wait.Context(t), "n/", clientv3.WithPrefix())
@@ -117,15 +125,15 @@ func TestCloseDoesNotWaitForOpenEndedCalls(t *testing.T) {
 		awaitClosed(t, m)
 		for i, stream := range streams {
 			rest, err := io.ReadAll(stream)
-			if err == nil || len(rest) > 0 {
-				t.Errorf("stream %d ended with %q and %v, want a closed connection", i, rest, err)
+			if err != nil || !strings.HasPrefix(string(rest), unavailableLine) {
+				t.Errorf("stream %d ended with %q and %v, want Unavailable", i, rest, err)
 			}
 		}
-		if <-locked == nil {
-			t.Error("the second lock request got a response, want a closed connection")
+		if response := <-locked; !strings.Contains(response, `"code":14`) {
+			t.Errorf("the second lock request got %q, want Unavailable", response)
 		}
 		_, last, err := socket.ReadMessage()
-		if !strings.HasPrefix(string(last), `{"error":{"code":14,`) {
+		if !strings.HasPrefix(string(last), unavailableLine) {
 			t.Errorf("the websocket ended with %q and %v, want Unavailable", last, err)
 		}
 	})

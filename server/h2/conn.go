@@ -78,9 +78,7 @@ type conn struct {
 	hushed   bool // all is written that will be
 	recvLeft int  // of the connection's window, for the client
 
-	stopping bool      // the server has begun a graceful stop
-	cut      bool      // calls were cancelled without a status, so the client waits for the connection's end
-	largeAt  time.Time // when a call that is not open-ended last sent a large frame
+	cut bool // calls were cancelled without a status, so the client waits for the connection's end
 
 	startedID uint32 // the latest call whose handler has started, or waits for the request budget
 
@@ -261,11 +259,7 @@ func (c *conn) hush() {
 	if c.leave != nil {
 		c.leave.Stop()
 	}
-	if c.stopping {
-		c.awaitClose()
-	} else {
-		c.leave = time.AfterFunc(farewell, c.abort)
-	}
+	c.leave = time.AfterFunc(farewell, c.abort)
 	if half, ok := c.plain.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
 		go c.abort()
 	}

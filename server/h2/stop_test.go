@@ -15,7 +15,7 @@ import (
 	"sluice/server/h2"
 )
 
-func TestStopGivesUpSoonOnAnUnresponsiveClient(t *testing.T) {
+func TestStopDoesNotWaitLongForTheAcknowledgementOfGoAway(t *testing.T) {
 	for name, reads := range map[string]bool{"half-open": true, "never reads": false} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -31,16 +31,13 @@ func TestStopGivesUpSoonOnAnUnresponsiveClient(t *testing.T) {
 				r.must(http2.NewFramer(client, client).WriteSettings())
 				wait.Advance(time.Minute)
 
-				start := time.Now()
-				go func() {
-					for s.Busy() {
-						time.Sleep(time.Millisecond)
-					}
-					s.Disconnect()
-				}()
-				s.GracefulStop()
-				if time.Since(start) > 600*time.Millisecond {
-					t.Errorf("the stop took %v", time.Since(start))
+				go s.GracefulStop()
+				defer s.Stop()
+				wait.Advance(200 * time.Millisecond)
+				early := s.Busy()
+				wait.Advance(200 * time.Millisecond)
+				if !early || s.Busy() {
+					t.Errorf("busy after 200 ms: %t, and after 400 ms: %t", early, s.Busy())
 				}
 			})
 		})

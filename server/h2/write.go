@@ -5,7 +5,6 @@ import (
 	"math"
 	"net"
 	"runtime"
-	"time"
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
@@ -195,9 +194,6 @@ func (c *conn) gatherFrame(s *stream) int {
 	}
 	if !s.flying {
 		s.flying = true
-		if !s.openEnded && n > copyBytesMax {
-			c.largeAt = time.Now()
-		}
 		b.flying = append(b.flying, s)
 	}
 	return n

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/drain"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/transport"
 )
@@ -38,10 +39,12 @@ func newListener(raw net.Listener, secure *tls.Config, rejected transport.Reject
 }
 
 // run accepts connections until the listener is closed.
-func (l *listener) run() error {
+func (l *listener) run(sockets *drain.Sockets) error {
 	defer l.running.Wait()
 	defer l.close()
-	return transport.AcceptAll(l.raw, func(c net.Conn) { l.running.Go(func() { l.welcome(c) }) })
+	return transport.AcceptAll(l.raw, func(c net.Conn) {
+		l.running.Go(func() { l.welcome(sockets.Track(clientconn.New(c, nil))) })
+	})
 }
 
 func (l *listener) close() {
@@ -50,9 +53,9 @@ func (l *listener) close() {
 }
 
 // welcome finds out what a connection is for, and hands it over.
-func (l *listener) welcome(c net.Conn) {
+func (l *listener) welcome(c *clientconn.Conn) {
 	stop := context.AfterFunc(l.ctx, func() { c.Close() })
-	ready, to, err := l.sort(clientconn.New(c, nil))
+	ready, to, err := l.sort(c)
 	if !stop() || err != nil {
 		c.Close()
 		return

@@ -30,7 +30,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/sleep"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/drain"
 	"sluice/server/internal/transport"
@@ -76,9 +75,10 @@ type proxy struct {
 	within   *grpc.Server       // on those of net/http: it cannot stop gracefully
 	web      *pages
 	sites    []*http.Server
-	calls    *drain.GRPC // of grpc
-	requests drain.HTTP  // of sites
-	locks    drain.Work  // recent requests for a lock or an election
+	calls    drain.GRPC    // of grpc
+	requests drain.HTTP    // of sites
+	sockets  drain.Sockets // of grpc and sites, except the monitor
+	locks    drain.Work    // recent requests for a lock or an election
 
 	ctx     context.Context // of watches, keepalives and tasks; ended by stop
 	cancel  context.CancelFunc
@@ -89,7 +89,7 @@ type proxy struct {
 func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, error) {
 	p := &proxy{
 		settings: s, log: log, client: client, conn: client.ActiveConnection(),
-		keys: namespace(s.namespace), meters: newMeters(), calls: drain.NewGRPC(),
+		keys: namespace(s.namespace), meters: newMeters(),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.hub = newHub(p.ctx, p.conn, p.keys, p.meters)
@@ -124,7 +124,7 @@ func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, err
 		options = append(options, grpc.KeepaliveParams(keepalive.ServerParameters{Time: s.pingEvery, Timeout: s.pingMax}))
 	}
 	p.within = grpc.NewServer(options...)
-	options = append(options, grpc.StreamInterceptor(p.calls.Stream), grpc.Creds(clientconn.Credentials(nil)))
+	options = append(options, grpc.Creds(p.calls.Credentials(clientconn.Credentials(nil))))
 	p.grpc = grpc.NewServer(options...)
 	return p, nil
 }
@@ -143,7 +143,7 @@ func (p *proxy) serve(l *listener, monitor net.Listener, web *pages, failed func
 			failed(err)
 		})
 	}
-	run(l.run)
+	run(func() error { return l.run(&p.sockets) })
 	run(func() error { return p.grpc.Serve(l.grpc) })
 	handler := web.handler(p.pprof)
 	site := func(l net.Listener, handler http.Handler) {
@@ -170,28 +170,9 @@ func (p *proxy) serve(l *listener, monitor net.Listener, web *pages, failed func
 
 // stop ends watches and keepalives, whose clients then go elsewhere, lets other calls end, and closes everything.
 func (p *proxy) stop() {
-	p.cancel()
-	ended := make(chan struct{})
-	go func() {
-		p.grpc.GracefulStop()
-		close(ended)
-	}()
 	ctx, cancel := context.WithTimeout(context.Background(), stopMax)
 	defer cancel()
-	p.running.Go(func() { p.disconnect(ctx) })
-	for _, site := range p.sites {
-		if site.Shutdown(ctx) != nil {
-			site.Close()
-		}
-	}
-	p.within.Stop()
-	select {
-	case <-ended:
-	case <-ctx.Done():
-		p.grpc.Stop()
-		<-ended
-	}
-	cancel()
+	p.disconnect(ctx)
 	p.hub.running.Wait()
 	p.pulses.running.Wait()
 	p.running.Wait()
@@ -199,16 +180,26 @@ func (p *proxy) stop() {
 	p.client.Close()
 }
 
-// disconnect closes the connections that are left when only open-ended calls are, such as long waits for a lock.
+// disconnect waits for the calls in flight and for the delivery of their responses, until ctx ends. It closes the
+// connections that have only open-ended calls left, such as long waits for a lock.
 func (p *proxy) disconnect(ctx context.Context) {
-	sleep.For(ctx, drain.GoAwayWait)
-	p.calls.Wait(ctx)
-	p.requests.Wait(ctx)
-	p.locks.WaitSteps(ctx)
-	if sleep.For(ctx, drain.FlushWait) {
-		p.requests.Disconnect()
-		p.calls.Disconnect(p.grpc.Stop)
+	release, start := p.sockets.BeginStop(ctx), time.Now()
+	p.cancel()
+	var stopping sync.WaitGroup
+	stopping.Go(p.grpc.GracefulStop)
+	for _, site := range p.sites {
+		stopping.Go(func() {
+			drain.ShutdownHTTP(ctx, site)
+			site.Close()
+		})
 	}
+	busy := func() bool { return p.calls.Busy(start, &p.sockets) }
+	drain.Settle(ctx, p.sockets.Any, busy, p.requests.Wait, p.locks.WaitSteps)
+	p.requests.Disconnect()
+	stopping.Go(p.grpc.Stop) // closing TLS writes, and may wait
+	release()
+	stopping.Wait()
+	p.within.Stop()
 }
 
 // errStopping ends the calls that would last. Clients try again, elsewhere if they know another endpoint.

@@ -1,14 +1,18 @@
 package proxy
 
 import (
+	"sync"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/testkit/slow"
+	"sluice/internal/testkit/slowlink"
 	"sluice/internal/testkit/wait"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
@@ -44,9 +48,20 @@ func TestDisconnectEndsForwardedCallsThatAreOpenEnded(t *testing.T) {
 	}
 }
 
-func TestDisconnectWaitsForARecentLockRequest(t *testing.T) {
+func TestDisconnectDeliversResponsesOverASlowLink(t *testing.T) {
+	slow.Test(t)
 	p, address := startProxy(t, startMember(t), nil)
-	conn := dial(t, address)
+	var stopping sync.WaitGroup
+	defer stopping.Wait()
+	slowlink.CheckStop(t, "tcp", address, insecure.NewCredentials(), func() {
+		stopping.Go(func() { p.disconnect(patient(t)) })
+	})
+}
+
+func TestDisconnectWaitsForARecentLockRequest(t *testing.T) {
+	member := startMember(t)
+	p, address := startProxy(t, member, nil)
+	conn, direct := dial(t, address), lockpb.NewLockClient(dial(t, member))
 	locks, name := lockpb.NewLockClient(conn), []byte("name")
 	held, err := locks.Lock(patient(t), &lockpb.LockRequest{Name: name})
 	if err != nil {
@@ -61,7 +76,7 @@ func TestDisconnectWaitsForARecentLockRequest(t *testing.T) {
 		r, err := pb.NewKVClient(conn).Range(patient(t), &pb.RangeRequest{Key: name, RangeEnd: []byte("namf")})
 		return err == nil && r.Count == 2
 	})
-	time.AfterFunc(time.Second, func() { _, _ = locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: held.Key}) })
+	time.AfterFunc(time.Second, func() { _, _ = direct.Unlock(t.Context(), &lockpb.UnlockRequest{Key: held.Key}) })
 	p.disconnect(patient(t))
 	if err := <-outcome; err != nil {
 		t.Errorf("the request was cut off: %v", err)

@@ -18,6 +18,8 @@ type Conn struct {
 	net.Conn
 	Meter    Meter
 	Accepted time.Time
+	// BeforeClose is called by each Close. It may be nil, and must be set before the connection is served.
+	BeforeClose func()
 
 	// Set by the TLS handshake, before the connection is served.
 	OffersHTTP1 bool                 // the ClientHello offered HTTP/1.1, or no protocol
@@ -30,6 +32,7 @@ type Conn struct {
 	backlog backlog
 
 	received   atomic.Int64 // written by the reader, read by handlers
+	written    atomic.Int64 // bytes; written by the writer, read during a stop
 	stallLimit atomic.Int64 // a time.Duration; written by a handler, read by the writer
 
 	mu        sync.Mutex // guards the fields below; taken by handlers, transport writers and Close
@@ -83,6 +86,18 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// Transferred returns the bytes that the server has read and handled, and those that it has written through c.
+func (c *Conn) Transferred() (read, written int64) { return c.backlog.handled.Load(), c.written.Load() }
+
+// Below returns the Conn that c is, or that it runs over with TLS. Otherwise it returns nil.
+func Below(c net.Conn) *Conn {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
+	below, _ := c.(*Conn)
+	return below
+}
+
 // Attach releases r when the connection closes, or immediately if it is already closed.
 func (c *Conn) Attach(r Resource) {
 	c.mu.Lock()
@@ -107,6 +122,9 @@ func (c *Conn) Detach(r Resource) {
 
 // Close closes the connection and releases the attached resources.
 func (c *Conn) Close() error {
+	if c.BeforeClose != nil {
+		c.BeforeClose()
+	}
 	err := c.Conn.Close()
 	c.mu.Lock()
 	c.closed = true

@@ -72,12 +72,8 @@ func Credentials(t *Tracker) credentials.TransportCredentials { return serverCre
 
 // ServerHandshake attaches the connection to every call on it.
 func (h serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	inner := raw
-	if secure, ok := raw.(*tls.Conn); ok {
-		inner = secure.NetConn()
-	}
-	c, ok := inner.(*Conn)
-	if !ok { // from the local listener
+	c := Below(raw)
+	if c == nil { // from the local listener
 		c = New(raw, h.tracker)
 		raw = c
 	}

@@ -1,155 +1,173 @@
 package drain
 
 import (
-	"context"
-	"slices"
-	"sync/atomic"
+	"encoding/binary"
+	"maps"
+	"net"
+	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/credentials"
+
+	"sluice/server/internal/clientconn"
 )
 
 const (
-	// largeBytes is the size from which a response may have to wait for the client's flow control window.
-	largeBytes = 32 << 10
-	// deliveryTime is how long a large response is assumed to be in transit after its handler has returned.
-	deliveryTime = 10 * time.Second
+	// headerTableBytes is HTTP/2's default, which grpc-go's server keeps.
+	headerTableBytes = 4096
+	// headerFieldBytesMax is grpc-go's limit on a request's headers.
+	headerFieldBytesMax = 16 << 20
 )
 
-// errClosing has the code that clients report for a closed connection, and grpc-go's text for it.
-var errClosing = status.Error(codes.Unavailable, "transport is closing")
-
-// GRPC tracks the calls of a grpc-go server. It is safe for concurrent use.
+// GRPC tracks the calls of grpc-go's servers. A handler's return says nothing about its response, which grpc-go only
+// queues and drops at Stop. So GRPC follows the frames of each connection: a call is in flight from its request's
+// headers until its last frame is written. The zero value is ready, and safe for concurrent use.
 type GRPC struct {
-	calls   group
-	largeAt atomic.Pointer[time.Time] // when the handler of a large response last returned
-	ended   context.Context           // done when the open-ended calls must end
-	end     context.CancelFunc
+	mu    sync.Mutex
+	conns map[*grpcConn]struct{}
 }
 
-// NewGRPC returns a tracker. The server must use both its Stream and its Registrar.
-func NewGRPC() *GRPC {
-	g := new(GRPC)
-	g.ended, g.end = context.WithCancel(context.Background())
-	return g
+// Credentials wraps those of a server, so that its connections are tracked.
+func (g *GRPC) Credentials(inner credentials.TransportCredentials) credentials.TransportCredentials {
+	return trackingCredentials{inner, g}
 }
 
-// Wait returns when the in-flight calls that are not open-ended have returned, or ctx has ended.
-func (g *GRPC) Wait(ctx context.Context) { g.calls.wait(ctx) }
+type trackingCredentials struct {
+	credentials.TransportCredentials
+	tracker *GRPC
+}
 
-// Disconnect calls stop, which closes the server's connections. That could truncate a large response, and grpc-go
-// does not tell when one has been written. After a recent one, Disconnect therefore only ends the open-ended calls,
-// which lets the graceful stop finish.
-func (g *GRPC) Disconnect(stop func()) {
-	last := g.largeAt.Load()
-	if last != nil && time.Since(*last) < deliveryTime {
-		g.end()
+func (t trackingCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := t.TransportCredentials.ServerHandshake(raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	return t.tracker.track(conn), info, nil
+}
+
+func (g *GRPC) track(conn net.Conn) *grpcConn {
+	c := &grpcConn{Conn: conn, tracker: g, calls: map[uint32]callKind{}, acceptedMax: streamIDMax}
+	c.in.skip = len(http2.ClientPreface)
+	c.headers = hpack.NewDecoder(headerTableBytes, c.requestHeader)
+	c.headers.SetMaxStringLength(headerFieldBytesMax)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.conns == nil {
+		g.conns = map[*grpcConn]struct{}{}
+	}
+	g.conns[c] = struct{}{}
+	return c
+}
+
+// Any reports whether a connection is open.
+func (g *GRPC) Any() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.conns) > 0
+}
+
+// Busy reports whether a call that is not open-ended is in flight or may still arrive, during a graceful stop that
+// began at start. Calls may arrive until the client acknowledges GOAWAY, which can wait behind other data.
+func (g *GRPC) Busy(start time.Time, sockets *Sockets) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for c := range g.conns {
+		inFlight, accepting := c.state()
+		if inFlight || accepting && (time.Since(start) < GoAwayWait || sockets.receiving(clientconn.Below(c.Conn))) {
+			return true
+		}
+	}
+	return false
+}
+
+// grpcConn is a connection above TLS.
+type grpcConn struct {
+	net.Conn
+	tracker *GRPC
+
+	mu          sync.Mutex // guards the fields below; taken by the reader, the writer and Busy
+	in, out     frameScanner
+	headers     *hpack.Decoder
+	decodingID  uint32              // the stream whose headers are being decoded
+	calls       map[uint32]callKind // by stream
+	lastID      uint32              // of the client's streams
+	acceptedMax uint32              // the last stream ID of the server's GOAWAY
+}
+
+func (c *grpcConn) state() (inFlight, accepting bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, kind := range c.calls {
+		inFlight = inFlight || kind == finite
+	}
+	return inFlight, c.acceptedMax == streamIDMax
+}
+
+func (c *grpcConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.in.scan(p[:n], c.received)
+	return n, err
+}
+
+func (c *grpcConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.out.scan(p[:n], c.sent)
+	return n, err
+}
+
+func (c *grpcConn) Close() error {
+	c.tracker.mu.Lock()
+	delete(c.tracker.conns, c)
+	c.tracker.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// received ignores errors in decoding headers, because grpc-go meets them too and closes the connection.
+func (c *grpcConn) received(h http2.FrameHeader, payload []byte) {
+	switch h.Type {
+	case http2.FrameRSTStream:
+		delete(c.calls, h.StreamID)
+		return
+	case http2.FrameHeaders:
+		if h.StreamID > c.lastID && h.StreamID <= c.acceptedMax {
+			c.lastID, c.calls[h.StreamID] = h.StreamID, finite
+		}
+		payload = headerFragment(h, payload)
+	case http2.FrameContinuation:
+	default:
 		return
 	}
-	stop()
-}
-
-func (g *GRPC) finish(call Step, sentBytes int) {
-	if sentBytes >= largeBytes {
-		g.largeAt.Store(new(time.Now()))
-	}
-	call.End()
-}
-
-// serveOpenEnded runs a handler with a context that Disconnect can end.
-func (g *GRPC) serveOpenEnded(ctx context.Context, handle func(context.Context) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(g.ended, cancel)()
-	err := handle(ctx)
-	if err != nil && g.ended.Err() != nil {
-		return errClosing
-	}
-	return err
-}
-
-// Stream is the server's outermost stream interceptor.
-func (g *GRPC) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if OpenEnded(info.FullMethod) {
-		return g.serveOpenEnded(ss.Context(), func(ctx context.Context) error {
-			return handle(srv, &openStream{ServerStream: ss, ctx: ctx})
-		})
-	}
-	call, measured := g.calls.begin(), &measuredStream{ServerStream: ss}
-	defer func() { g.finish(call, measured.sentBytes) }()
-	return handle(srv, measured)
-}
-
-type openStream struct {
-	grpc.ServerStream
-	ctx context.Context
-}
-
-func (s *openStream) Context() context.Context { return s.ctx }
-
-type measuredStream struct {
-	grpc.ServerStream
-	sentBytes int
-}
-
-func (s *measuredStream) SendMsg(m any) error {
-	s.sentBytes += messageBytes(m)
-	return s.ServerStream.SendMsg(m)
-}
-
-func messageBytes(m any) int {
-	switch m := m.(type) {
-	case interface{ Len() int }:
-		return m.Len()
-	case proto.Message:
-		return proto.Size(m)
-	}
-	return 0
-}
-
-// Registrar tracks the unary methods that are registered through it. An interceptor would miss those whose handlers
-// do not call it.
-func (g *GRPC) Registrar(server grpc.ServiceRegistrar) grpc.ServiceRegistrar {
-	return registrar{g, server}
-}
-
-type registrar struct {
-	tracker *GRPC
-	server  grpc.ServiceRegistrar
-}
-
-func (r registrar) RegisterService(desc *grpc.ServiceDesc, impl any) {
-	tracked := *desc
-	tracked.Methods = slices.Clone(desc.Methods)
-	for i, m := range desc.Methods {
-		track := r.tracker.unary
-		if OpenEnded("/" + desc.ServiceName + "/" + m.MethodName) {
-			track = r.tracker.openEndedUnary
-		}
-		tracked.Methods[i].Handler = track(m.Handler)
-	}
-	r.server.RegisterService(&tracked, impl)
-}
-
-func (g *GRPC) unary(handle grpc.MethodHandler) grpc.MethodHandler {
-	return func(srv any, ctx context.Context, decode func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
-		call := g.calls.begin()
-		response, err := handle(srv, ctx, decode, next)
-		g.finish(call, messageBytes(response))
-		return response, err
+	c.decodingID = h.StreamID
+	_, _ = c.headers.Write(payload)
+	if h.Flags.Has(http2.FlagHeadersEndHeaders) {
+		_ = c.headers.Close()
 	}
 }
 
-func (g *GRPC) openEndedUnary(handle grpc.MethodHandler) grpc.MethodHandler {
-	return func(srv any, ctx context.Context, decode func(any) error, next grpc.UnaryServerInterceptor) (any, error) {
-		var response any
-		err := g.serveOpenEnded(ctx, func(ctx context.Context) (err error) {
-			response, err = handle(srv, ctx, decode, next)
-			return err
-		})
-		return response, err
+func (c *grpcConn) requestHeader(f hpack.HeaderField) {
+	if f.Name != ":path" {
+		return
+	}
+	_, open := c.calls[c.decodingID]
+	if open {
+		c.calls[c.decodingID] = kindOf(f.Value)
+	}
+}
+
+func (c *grpcConn) sent(h http2.FrameHeader, payload []byte) {
+	switch {
+	case h.Type == http2.FrameRSTStream, h.Type == http2.FrameHeaders && h.Flags.Has(http2.FlagHeadersEndStream):
+		delete(c.calls, h.StreamID)
+	case h.Type == http2.FrameHeaders && c.calls[h.StreamID] == waiting: // its wait is over
+		c.calls[h.StreamID] = finite
+	case h.Type == http2.FrameGoAway && len(payload) >= 4:
+		c.acceptedMax = binary.BigEndian.Uint32(payload) & streamIDMax
+		maps.DeleteFunc(c.calls, func(id uint32, _ callKind) bool { return id > c.acceptedMax })
 	}
 }

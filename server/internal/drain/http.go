@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 )
 
@@ -13,26 +14,21 @@ import (
 type HTTP struct {
 	requests group
 
-	mu        sync.Mutex
-	unused    map[net.Conn]struct{} // have not sent a request yet
-	openEnded map[net.Conn]int      // with the number of such requests
-}
+	ended context.Context // done after Disconnect; set by Track
+	end   context.CancelFunc
 
-type connKey struct{}
+	mu     sync.Mutex
+	unused map[net.Conn]struct{} // have not sent a request yet
+}
 
 // Track wraps the handler and the hooks of a server that is not serving yet.
 func (h *HTTP) Track(s *http.Server) {
 	if h.unused == nil {
-		h.unused, h.openEnded = map[net.Conn]struct{}{}, map[net.Conn]int{}
+		h.unused = map[net.Conn]struct{}{}
+		h.ended, h.end = context.WithCancel(context.Background())
 	}
-	next, connContext, connState := s.Handler, s.ConnContext, s.ConnState
+	next, connState := s.Handler, s.ConnState
 	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.serve(next, w, r) })
-	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		if connContext != nil {
-			ctx = connContext(ctx, c)
-		}
-		return context.WithValue(ctx, connKey{}, c)
-	}
 	s.ConnState = func(c net.Conn, state http.ConnState) {
 		h.setUnused(c, state == http.StateNew)
 		if connState != nil {
@@ -42,16 +38,27 @@ func (h *HTTP) Track(s *http.Server) {
 }
 
 func (h *HTTP) serve(next http.Handler, w http.ResponseWriter, r *http.Request) {
-	c, _ := r.Context().Value(connKey{}).(net.Conn)
 	switch {
 	case r.Header.Get("Upgrade") == "websocket": // net/http does not wait for it; it ends with its gRPC call
-	case OpenEnded(r.URL.Path):
-		h.addOpenEnded(c, 1)
-		defer h.addOpenEnded(c, -1)
-	default:
+	case !OpenEnded(r.URL.Path):
 		defer h.requests.begin().End()
+	case strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
+		h.serveOpenEndedGRPC(next, w, r)
+		return
 	}
 	next.ServeHTTP(w, r)
+}
+
+// serveOpenEndedGRPC serves a call that Disconnect cancels. The call then stays open until its connection is closed,
+// because clients do not retry one that ends without a status.
+func (h *HTTP) serveOpenEndedGRPC(next http.Handler, w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	stop := context.AfterFunc(h.ended, cancel)
+	next.ServeHTTP(w, r.WithContext(ctx))
+	if !stop() {
+		<-r.Context().Done()
+	}
 }
 
 func (h *HTTP) setUnused(c net.Conn, unused bool) {
@@ -64,29 +71,19 @@ func (h *HTTP) setUnused(c net.Conn, unused bool) {
 	}
 }
 
-func (h *HTTP) addOpenEnded(c net.Conn, n int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.openEnded[c] += n
-	if h.openEnded[c] == 0 {
-		delete(h.openEnded, c)
-	}
-}
-
 // Wait returns when the in-flight requests that are not open-ended have returned, or ctx has ended.
 func (h *HTTP) Wait(ctx context.Context) { h.requests.wait(ctx) }
 
-// Disconnect closes the connections that are unused or have an open-ended request. The graceful stop closes the
-// others, once their responses are written.
+// Disconnect closes the unused connections and cancels the open-ended gRPC calls. An open-ended JSON request ends with
+// its in-process call.
 func (h *HTTP) Disconnect() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	closeSoon := func(c net.Conn) { go func() { _ = c.Close() }() } // closing TLS writes, and may wait
-	for c := range h.unused {
-		closeSoon(c)
+	if h.end != nil {
+		h.end()
 	}
-	for c := range h.openEnded {
-		closeSoon(c)
+	for c := range h.unused {
+		go func() { _ = c.Close() }() // closing TLS writes, and may wait
 	}
 }
 

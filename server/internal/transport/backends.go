@@ -65,9 +65,9 @@ func (s *Server) prepare(endpoints []*Endpoint, handler http.Handler) *backends 
 		if s.cfg.Native { // the ping policy is as lenient as that of net/http
 			b.nativeTLS = s.newNative(streams, h2.KeepAlive{ClientMinTime: time.Nanosecond, WithoutCalls: true})
 		} else {
-			b.tls = s.newGRPC(s.remoteCalls, s.cfg.StreamWorkers, s.laxKeepAlive()...)
+			b.tls = s.newGRPC(&s.remoteCalls, s.cfg.StreamWorkers, s.laxKeepAlive()...)
 		}
-		b.web = s.newGRPC(drain.NewGRPC(), 0) // s.requests covers its calls
+		b.web = s.newGRPC(new(drain.GRPC), 0) // s.requests covers its calls
 		b.https = &http.Server{
 			Handler: b.route(handler), ErrorLog: quiet, ReadHeaderTimeout: s.cfg.HandshakeTimeout,
 			ConnContext: clientconn.NewContext, ConnState: s.cfg.ConnState,
@@ -105,10 +105,10 @@ func (s *Server) newGRPC(calls *drain.GRPC, workers int, extra ...grpc.ServerOpt
 	rejected := unserved.NewGRPC(s.cfg.Tracer)
 	opts := append([]grpc.ServerOption{
 		grpc.InTapHandle(rejected.Tap),
-		grpc.Creds(clientconn.Credentials(s.cfg.Tracker)),
+		grpc.Creds(calls.Credentials(clientconn.Credentials(s.cfg.Tracker))),
 		grpc.ForceServerCodecV2(s.cfg.Codec),
 		grpc.UnaryInterceptor(s.cfg.Unary),
-		grpc.ChainStreamInterceptor(calls.Stream, s.cfg.Stream),
+		grpc.StreamInterceptor(s.cfg.Stream),
 		grpc.MaxRecvMsgSize(s.cfg.MessageBytesMax),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxConcurrentStreams(s.cfg.StreamsMax),
@@ -122,7 +122,7 @@ func (s *Server) newGRPC(calls *drain.GRPC, workers int, extra ...grpc.ServerOpt
 		opts = append(opts, grpc.StatsHandler(s.cfg.Audit.Stats()))
 	}
 	g := grpc.NewServer(opts...)
-	s.cfg.Register(s.cfg.Audit.Registrar(calls.Registrar(rejected.Registrar(g))))
+	s.cfg.Register(s.cfg.Audit.Registrar(rejected.Registrar(g)))
 	return g
 }
 

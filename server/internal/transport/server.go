@@ -84,8 +84,9 @@ type Server struct {
 	// Work is for the handlers of open-ended calls.
 	Work drain.Work
 	// What Shutdown waits for: grpc-go's in-process calls, its other calls, and the requests of net/http.
-	localCalls, remoteCalls *drain.GRPC
+	localCalls, remoteCalls drain.GRPC
 	requests                drain.HTTP
+	sockets                 drain.Sockets // the network connections of all servers
 
 	stopped  chan struct{} // closed when all connections have ended
 	stopOnce sync.Once
@@ -98,10 +99,9 @@ type Server struct {
 // New returns a server. Call Shutdown to release it, even if it never served.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, toLocal: newConnQueue(clientconn.MemoryAddr{}), stopped: make(chan struct{})}
-	s.localCalls, s.remoteCalls = drain.NewGRPC(), drain.NewGRPC()
-	s.local = s.newGRPC(s.localCalls, cfg.StreamWorkers, s.plainKeepAlive()...)
+	s.local = s.newGRPC(&s.localCalls, cfg.StreamWorkers, s.plainKeepAlive()...)
 	if !cfg.Native {
-		s.plain = s.newGRPC(s.remoteCalls, cfg.StreamWorkers, s.plainKeepAlive()...)
+		s.plain = s.newGRPC(&s.remoteCalls, cfg.StreamWorkers, s.plainKeepAlive()...)
 	}
 	return s
 }
@@ -141,7 +141,7 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 		run(func() error { return b.https.Serve(b.toHTTPS) })
 	}
 	for _, e := range endpoints {
-		run(e.accept(func(c net.Conn) { s.dispatch(ctx, b, e, clientconn.New(c, s.cfg.Tracker)) }))
+		run(e.accept(func(c net.Conn) { s.dispatch(ctx, b, e, s.sockets.Track(clientconn.New(c, s.cfg.Tracker))) }))
 	}
 	stopped := make(chan error, 1)
 	go func() {

@@ -5,16 +5,17 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 
-	"sluice/internal/sleep"
 	"sluice/server/h2"
 	"sluice/server/internal/drain"
 )
 
 // Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It serves open-ended calls,
-// such as watches, only for as long as it waits for others, and then closes their connections.
+// such as watches, only for as long as it waits for others, and then closes their connections. It
+// returns when the clients have received all that was written, or have stopped reading.
 func (s *Server) Shutdown(ctx context.Context) {
 	s.mu.Lock()
 	b := s.backends
@@ -32,8 +33,25 @@ func (s *Server) Shutdown(ctx context.Context) {
 	remote := remoteServers{
 		http: present(b.http, b.https), grpc: present(s.plain, b.tls), native: present(b.native, b.nativeTLS),
 	}
-	during(ctx, func() { remote.stopGracefully(ctx) }, func(ctx context.Context) { s.disconnectRemote(ctx, remote) })
-	during(ctx, s.local.GracefulStop, s.disconnectLocal) // last, because JSON requests in flight still call it
+	release := s.sockets.BeginStop(ctx)
+	var stopping sync.WaitGroup
+	start := time.Now()
+	remote.stopGracefully(ctx, &stopping)
+	remoteBusy := func() bool {
+		return slices.ContainsFunc(remote.native, (*h2.Server).Busy) || s.remoteCalls.Busy(start, &s.sockets)
+	}
+	drain.Settle(ctx, s.sockets.Any, remoteBusy, s.requests.Wait, s.Work.WaitSteps)
+
+	localStart := time.Now()
+	stopping.Go(s.local.GracefulStop) // only now, because JSON requests in flight still call it
+	busy := func() bool { return s.localCalls.Busy(localStart, &s.sockets) || remoteBusy() }
+	drain.Settle(ctx, s.localCalls.Any, busy, s.Work.WaitSteps)
+
+	s.local.Stop() // JSON streams and websockets end with its error
+	s.requests.Disconnect()
+	remote.disconnect(&stopping)
+	release()
+	stopping.Wait()
 	s.stop(b)
 	s.Work.WaitHandlers(ctx)
 }
@@ -50,19 +68,8 @@ func present[S comparable](servers ...S) []S {
 	return slices.DeleteFunc(servers, func(s S) bool { return s == none })
 }
 
-// during runs helper for as long as graceful runs.
-func during(ctx context.Context, graceful func(), helper func(context.Context)) {
-	ctx, cancel := context.WithCancel(ctx)
-	var helping sync.WaitGroup
-	helping.Go(func() { helper(ctx) })
-	graceful()
-	cancel()
-	helping.Wait()
-}
-
-// stopGracefully returns when all connections have ended.
-func (r remoteServers) stopGracefully(ctx context.Context) {
-	var stopping sync.WaitGroup
+// stopGracefully starts the graceful stops, which return when all connections have ended.
+func (r remoteServers) stopGracefully(ctx context.Context, stopping *sync.WaitGroup) {
 	for _, h := range r.http {
 		stopping.Go(func() { drain.ShutdownHTTP(ctx, h) })
 	}
@@ -72,38 +79,14 @@ func (r remoteServers) stopGracefully(ctx context.Context) {
 	for _, g := range r.native {
 		stopping.Go(g.GracefulStop)
 	}
-	stopping.Wait()
 }
 
-// disconnectRemote closes the network connections once only open-ended calls are left on them.
-func (s *Server) disconnectRemote(ctx context.Context, r remoteServers) {
-	linger := drain.Linger
-	if !s.cfg.Native {
-		linger = drain.GoAwayWait
-	}
-	sleep.For(ctx, linger)
-	drain.Until(ctx, func() bool { return !slices.ContainsFunc(r.native, (*h2.Server).Busy) })
-	s.remoteCalls.Wait(ctx)
-	s.requests.Wait(ctx)
-	s.Work.WaitSteps(ctx)
-	if !sleep.For(ctx, drain.FlushWait) {
-		return
-	}
-	s.requests.Disconnect()
+// disconnect ends the open-ended gRPC calls with their connections.
+func (r remoteServers) disconnect(stopping *sync.WaitGroup) {
 	for _, g := range r.native {
 		g.Disconnect()
 	}
 	for _, g := range r.grpc {
-		s.remoteCalls.Disconnect(g.Stop)
-	}
-}
-
-// disconnectLocal does the same for websockets and the clients of an embedded member.
-func (s *Server) disconnectLocal(ctx context.Context) {
-	sleep.For(ctx, drain.FlushWait) // for the calls that were sent before GOAWAY
-	s.localCalls.Wait(ctx)
-	s.Work.WaitSteps(ctx)
-	if sleep.For(ctx, drain.FlushWait) {
-		s.localCalls.Disconnect(s.local.Stop)
+		stopping.Go(g.Stop) // closing TLS writes, and may wait
 	}
 }

@@ -1,0 +1,5 @@
+//go:build !linux && !darwin
+
+package drain
+
+func readSendQueue(int) sendQueue { return sendQueue{} }
