@@ -95,15 +95,15 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// carry copies what from sends, then ends that direction. A connection that broke ends both.
+// carry copies what from sends, then ends that direction. If to has gone, it discards the rest instead of closing from,
+// which may still be receiving the last responses of a member that has stopped.
 func carry(to, from net.Conn) {
-	if _, err := io.Copy(to, from); err != nil {
-		to.Close()
-		from.Close()
-		return
-	}
+	_, err := io.Copy(to, from)
 	if half, ok := to.(*net.TCPConn); ok {
 		_ = half.CloseWrite() // it may be closed already
+	}
+	if err != nil {
+		_, _ = io.Copy(io.Discard, from) // returns at once if from is the broken side
 	}
 }
 

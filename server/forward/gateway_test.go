@@ -14,7 +14,10 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/ports"
+	"sluice/internal/testkit/slowlink"
 	"sluice/server/forward/subprogram"
+	"sluice/server/internal/clientconn"
+	"sluice/server/internal/drain"
 	"sluice/server/logging"
 )
 
@@ -239,5 +242,37 @@ func TestRun(t *testing.T) {
 	var taken *net.OpError
 	if err := o.run(subprogram.Session{Log: zap.NewNop()}, nil); !errors.As(err, &taken) {
 		t.Errorf("on an address in use: %v", err)
+	}
+}
+
+// A gRPC client sends window updates while it receives, and a member that has stopped responds to them with a reset.
+func TestResponsesOfAStoppedMemberReachAClientThatStillSends(t *testing.T) {
+	const responseBytes = 400 << 10
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	client, err := slowlink.Dial(t.Context(), "tcp", start(t, time.Hour, &endpoint{address: l.Addr().String()}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	raw, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sockets drain.Sockets
+	member := sockets.Track(clientconn.New(raw, nil))
+	_, err = member.Write(make([]byte, responseBytes))
+	sockets.BeginStop(t.Context())()
+	var received, n int64
+	for err == nil {
+		_, _ = client.Write([]byte("update")) // the read reports a broken connection
+		n, err = io.CopyN(io.Discard, client, 16<<10)
+		received += n
+	}
+	if received != responseBytes {
+		t.Errorf("received %d of %d bytes: %v", received, responseBytes, err)
 	}
 }
