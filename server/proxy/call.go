@@ -31,9 +31,6 @@ type handler func(down grpc.ServerStream) error
 // message is an encoded message: one that is only forwarded, or that goes to many with a few fields of their own.
 type message struct{ data, own []byte }
 
-// Len returns the encoded size.
-func (m *message) Len() int { return len(m.data) + len(m.own) }
-
 // codec is gRPC's for protobuf, and leaves a message as it is.
 type codec struct{}
 
@@ -59,16 +56,19 @@ func outgoing(ctx context.Context) context.Context {
 	return metadata.NewOutgoingContext(ctx, forwarded(ctx))
 }
 
-// forwarded is what the cluster gets of a call's metadata: all but what belongs to the client's connection.
+// forwarded returns the metadata of a call that the cluster gets. It leaves out what describes the client's connection
+// (RFC 9113 section 8.2.2) or the encoding of its messages, which the proxy changes.
 func forwarded(ctx context.Context) metadata.MD {
 	in, _ := metadata.FromIncomingContext(ctx)
 	out := metadata.MD{}
 	for name, values := range in {
-		switch {
-		case strings.HasPrefix(name, ":"), strings.HasPrefix(name, "grpc-"),
-			name == "user-agent", name == "content-type", name == "te":
+		switch name {
+		case "user-agent", "content-type", "content-length", "content-encoding", "te",
+			"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade":
 		default:
-			out[name] = values
+			if !strings.HasPrefix(name, ":") && !strings.HasPrefix(name, "grpc-") {
+				out[name] = values
+			}
 		}
 	}
 	return out
