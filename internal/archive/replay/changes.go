@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/archive/format"
+	"sluice/internal/archive/scratch"
 	"sluice/stages/wire"
 )
 
@@ -49,14 +48,9 @@ func (s Source) Changes(ctx context.Context, w Window, visit func(Change) bool) 
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "sluice-history-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := run{to: to, file: filepath.Join(dir, "db"), visit: func(g format.Group, user string, events []wire.Event) {
+	r := run{to: to, visit: func(g format.Group, user string, events []wire.Event) {
 		for i := 0; i < len(events) && ctx.Err() == nil; i++ {
 			if !w.has(g, events[i].Rev) {
 				continue
@@ -75,16 +69,19 @@ func (s Source) Changes(ctx context.Context, w Window, visit func(Change) bool) 
 		if h.catalog.Chains[r.base].End().Index <= last.Index || to.passedBy(base.Point) {
 			continue
 		}
-		if last, err = h.rebuildFrom(ctx, r); last.Index != 0 {
+		last = format.Point{}
+		err = scratch.With(func(file string) (err error) {
+			r.file = file
+			last, err = h.rebuildFrom(ctx, r)
+			return err
+		})
+		if last.Index != 0 {
 			ranges = append(ranges, format.Range{First: base.Point, Last: last, Bases: 1})
 		}
 		if errors.Is(context.Cause(ctx), errEnough) {
 			return ranges, nil
 		}
 		if err = cmp.Or(context.Cause(ctx), err); err != nil {
-			return ranges, err
-		}
-		if err := os.Remove(r.file); err != nil {
 			return ranges, err
 		}
 	}

@@ -25,11 +25,21 @@ type Result struct {
 // Rebuild writes the database at the target to a new file, in the format of member/snap/db. If a base is damaged, an
 // older one is used. A time is either met or refused. After a failure the file does not exist.
 func (s Source) Rebuild(ctx context.Context, t Target, file string) (Result, error) {
-	return RebuildBeside(ctx, s, t, 0, file)
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return Result{}, err
+	}
+	_ = f.Close() // nothing was written
+	result, err := RebuildBeside(ctx, s, t, 0, file)
+	if err != nil {
+		return Result{}, cmp.Or(os.Remove(file), err)
+	}
+	return result, nil
 }
 
 // RebuildBeside is Source.Rebuild beside a running cluster whose revision is live, or 0 if that is unknown. It
-// tells whether anything was written after the archive's end, which then is never assumed.
+// tells whether anything was written after the archive's end, which then is never assumed. It overwrites file, and
+// leaves its removal to the caller.
 func RebuildBeside(ctx context.Context, s Source, t Target, live int64, file string) (Result, error) {
 	for began := time.Now(); ; {
 		result, err := s.rebuild(ctx, search{target: t, began: began, live: live}, file)
@@ -95,7 +105,7 @@ func (h *history) rebuildFrom(ctx context.Context, r run) (point format.Point, e
 		return point, fmt.Errorf("the chain from %s has apply version %d and this release has %d: "+
 			"use the release that wrote it", describe(base.Point), v, applyversion.Current)
 	}
-	f, err := os.OpenFile(r.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := os.OpenFile(r.file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return point, err
 	}
@@ -106,13 +116,10 @@ func (h *history) rebuildFrom(ctx context.Context, r run) (point format.Point, e
 	if err == nil {
 		point, err = h.replay(ctx, r, manifest)
 	}
-	if err == nil {
-		return point, nil
-	}
 	if _, ok := errors.AsType[*objectError](err); ok {
 		err = &brokenError{err, point}
 	}
-	return point, cmp.Or(os.Remove(r.file), err)
+	return point, err
 }
 
 // download writes the database of a base to f.
@@ -133,10 +140,13 @@ func (h *history) download(ctx context.Context, base format.Base, f *os.File) (m
 		if err != nil {
 			return manifest, err
 		}
+		written += int64(len(part.Data))
+		if written > manifest.Bytes {
+			return manifest, &objectError{d.name, fmt.Errorf("is damaged: its base has only %d bytes", manifest.Bytes)}
+		}
 		if _, err := f.Write(part.Data); err != nil {
 			return manifest, err
 		}
-		written += int64(len(part.Data))
 		a.progress(step, written, manifest.Bytes)
 	}
 	return manifest, f.Sync()

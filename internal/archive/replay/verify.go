@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"sluice/internal/archive/format"
+	"sluice/internal/archive/scratch"
 	"sluice/internal/dbcheck"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
@@ -23,7 +22,7 @@ type Verdict struct {
 	Err         error
 }
 
-// Verify replays every chain of the selected histories in a temporary directory, newest first, and reports each. It
+// Verify replays every chain of the selected histories in a temporary file, newest first, and reports each. It
 // returns an error only if it could not finish.
 func (s Source) Verify(ctx context.Context, report func(Verdict)) error {
 	return s.VerifySince(ctx, time.Time{}, report)
@@ -35,18 +34,13 @@ func (s Source) VerifySince(ctx context.Context, since time.Time, report func(Ve
 }
 
 // VerifyIdle is Source.VerifySince that also reports until when Last was still the cluster's state, or the zero time.
-func VerifyIdle(ctx context.Context, s Source, since time.Time, report func(Verdict, time.Time)) (err error) {
+func VerifyIdle(ctx context.Context, s Source, since time.Time, report func(Verdict, time.Time)) error {
 	a, err := s.open(ctx)
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "sluice-verify-")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	for _, h := range a.histories {
-		v := verifier{history: h, file: filepath.Join(dir, "db"), report: report}
+		v := verifier{history: h, report: report}
 		if err := v.run(ctx, since); err != nil {
 			return err
 		}
@@ -64,7 +58,6 @@ type state struct {
 // verifier verifies one history.
 type verifier struct {
 	*history
-	file   string
 	report func(v Verdict, idleUntil time.Time)
 	later  state // of the base that was verified before, which is the next one; zero if that was unusable
 }
@@ -81,7 +74,10 @@ func (v *verifier) run(ctx context.Context, since time.Time) error {
 	holes := v.holes()
 	for i, base := range slices.Backward(v.bases) {
 		verdict := Verdict{History: v.Name, First: base.Point}
-		verdict.Last, verdict.Err = v.chain(ctx, i)
+		verdict.Err = scratch.With(func(file string) (err error) {
+			verdict.Last, err = v.chain(ctx, i, file)
+			return err
+		})
 		if errors.Is(verdict.Err, errMissing) {
 			left, err := v.listBases(ctx)
 			if err != nil {
@@ -111,13 +107,13 @@ func (v *verifier) run(ctx context.Context, since time.Time) error {
 }
 
 // chain replays the log from base i up to the next base, and compares the result with that.
-func (v *verifier) chain(ctx context.Context, i int) (format.Point, error) {
+func (v *verifier) chain(ctx context.Context, i int, file string) (format.Point, error) {
 	to, later := noGoal, v.later
 	if i+1 < len(v.bases) {
 		to = goalAt(v.bases[i+1].Index)
 	}
 	var states []state
-	last, err := v.rebuildFrom(ctx, run{base: i, to: to, file: v.file, inspect: func(m *machine, f format.Manifest) error {
+	last, err := v.rebuildFrom(ctx, run{base: i, to: to, file: file, inspect: func(m *machine, f format.Manifest) error {
 		digest, err := m.digest()
 		if _, damaged := errors.AsType[*backend.DamageError](err); damaged {
 			return &objectError{v.basePath(v.bases[i]), fmt.Errorf("is damaged: %w", err)}
@@ -133,11 +129,11 @@ func (v *verifier) chain(ctx context.Context, i int) (format.Point, error) {
 	if err != nil {
 		return last, err
 	}
-	if _, err := dbcheck.Check(ctx, v.file, dbcheck.Options{Trailer: dbcheck.IgnoreTrailer}); err != nil {
+	if _, err := dbcheck.Check(ctx, file, dbcheck.Options{Trailer: dbcheck.IgnoreTrailer}); err != nil {
 		return last, fmt.Errorf("check the database at %s: %w", describe(last), err)
 	}
-	if err := os.Remove(v.file); err != nil || last.Index != later.point.Index {
-		return last, err
+	if last.Index != later.point.Index {
+		return last, nil
 	}
 	if tables := differences(states[1], later); tables != nil {
 		return last, &differsError{earlier: v.bases[i].Point, later: later.point, tables: tables}

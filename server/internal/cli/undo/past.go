@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"path/filepath"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -60,9 +59,9 @@ func (p *past) check() error {
 	return nil
 }
 
-// download rebuilds the archived state as a file in dir. current is the cluster's revision.
-func (p *past) download(ctx context.Context, dir string, current int64) error {
-	p.file = filepath.Join(dir, "db")
+// download rebuilds the archived state in file. current is the cluster's revision.
+func (p *past) download(ctx context.Context, file string, current int64) error {
+	p.file = file
 	got, err := replay.RebuildBeside(ctx, p.archive, replay.Target{Revision: p.revision, Time: p.time}, current, p.file)
 	p.reached = got.Time
 	return err

@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"sluice/internal/archive/scratch"
 )
 
 // plan reads the past and the present, and decides what to write.
@@ -24,26 +25,29 @@ func (r *revert) plan(ctx context.Context, c *cluster) (*revertReport, error) {
 			return nil, err
 		}
 	}
-	if r.past.archived() {
-		dir, err := os.MkdirTemp("", "sluice-revert-")
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = os.RemoveAll(dir) }() // the directory is private
-		if err := r.past.download(ctx, dir, current); err != nil {
-			return nil, err
+	if !r.past.archived() {
+		return report, r.compare(ctx, c, current, report)
+	}
+	return report, scratch.With(func(file string) error {
+		if err := r.past.download(ctx, file, current); err != nil {
+			return err
 		}
 		if current, err = c.revision(ctx, r.keys[0]); err != nil {
-			return nil, err
+			return err
 		}
-	}
+		return r.compare(ctx, c, current, report)
+	})
+}
+
+// compare fills the report with what to write. current is the cluster's revision.
+func (r *revert) compare(ctx context.Context, c *cluster, current int64, report *revertReport) (err error) {
 	r.base = cmp.Or(r.base, current)
 	newest := r.base
 	if r.past.live() {
 		newest = max(r.base, r.past.revision)
 	}
 	if newest > current {
-		return nil, fmt.Errorf("revision %d is in the future: the cluster is at revision %d", newest, current)
+		return fmt.Errorf("revision %d is in the future: the cluster is at revision %d", newest, current)
 	}
 	report.Base, report.onlyCreates = r.base, r.onlyDeleted || report.ofNamespace
 	if r.namespace != nil {
@@ -55,16 +59,16 @@ func (r *revert) plan(ctx context.Context, c *cluster) (*revertReport, error) {
 		err = fmt.Errorf("%w; use --from with an archive or a backup that has revision %d", err, r.past.revision)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	report.Target, report.Time = r.past.revision, r.past.reached
 	if err := r.leaveDeletedSince(ctx, c, current, report); err != nil {
-		return nil, err
+		return err
 	}
 	if _, err = c.dropExpired(ctx, report.changes()); err == nil && r.namespace == nil {
 		err = r.leaveUnreadable(ctx, c, current, report)
 	}
-	return report, err
+	return err
 }
 
 // compareKeys finds the difference between the past and the base revision.
