@@ -108,6 +108,28 @@ func TestRotation(t *testing.T) {
 	}
 }
 
+func TestRotatingLogFollowsLogrotate(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log")
+	l := open(t, Streams{}, func(c *config.Config) { c.LogOutputs, c.LogRotation = []string{path}, true })
+	defer func() { _ = l.Close() }()
+	for i, create := range []bool{true, true, false, false, true, true} {
+		line := fmt.Sprint("line ", i)
+		l.Info(line)
+		errSync := l.Sync()
+		content, err := os.ReadFile(path)
+		if errSync != nil || err != nil || !strings.Contains(string(content), line) {
+			t.Fatalf("the file holds %q, want %q: %v, %v", content, line, errSync, err)
+		}
+		err = os.Rename(path, fmt.Sprint(path, ".", i))
+		if create {
+			err = errors.Join(err, os.WriteFile(path, nil, 0o600))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestLogContinuesAfterItsFileIsRenamed(t *testing.T) {
 	for name, c := range map[string]struct {
 		replace func(path string) error
