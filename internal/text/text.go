@@ -2,6 +2,7 @@
 package text
 
 import (
+	"fmt"
 	"strings"
 	"unicode/utf8"
 )
@@ -28,13 +29,25 @@ func Wrap(first, indent, text string) string {
 	return out.String() + line + "\n"
 }
 
-// Quote returns word in a form that a POSIX shell reads as one unchanged argument.
+// Quote returns word in a form that a POSIX shell reads as one unchanged argument. The result is printable: a word
+// that is not gets the form $'a\012b', which bash, zsh and POSIX.1-2024 have, but older versions of dash lack.
 func Quote(word string) string {
 	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,@%+"
 	if word != "" && strings.Trim(word, safe) == "" {
 		return word
 	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	if Printable(word) == word {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
+	var escaped strings.Builder
+	for _, b := range []byte(word) {
+		if b < ' ' || b > '~' || b == '\\' || b == '\'' {
+			fmt.Fprintf(&escaped, `\%03o`, b)
+		} else {
+			escaped.WriteByte(b)
+		}
+	}
+	return "$'" + escaped.String() + "'"
 }
 
 // List joins words as in "a, b and c".

@@ -12,6 +12,7 @@ func TestFormats(t *testing.T) {
 		{Quote(""), "''"},
 		{Quote("a b"), "'a b'"},
 		{Quote("it's $HOME"), `'it'\''s $HOME'`},
+		{Quote("a\n1'\\\xff"), `$'a\0121\047\134\377'`},
 		{Hex(0), "0"},
 		{Hex(0x0abc), "abc"},
 		{Bytes(1023), "1023 B"},

@@ -34,6 +34,24 @@ func TestWrappedCommandsKeepTheirWordsInAShell(t *testing.T) {
 	}
 }
 
+func TestCommandsWithControlCharactersArePrintableAndKeepTheirWords(t *testing.T) {
+	external.Need(t)
+	words := []string{"a\nb", "\x1b[2J'\\", "\xff\t1", strings.Repeat("\r é", 60)}
+	script := written(t, func(w *Writer) {
+		w.Command(append([]string{"NAME=" + words[3], "bash", "-c", `printf '%s|' "$NAME" "$@"`, "-"}, words...)...)
+	})
+	out, err := exec.Command("bash", "-c", script).Output()
+	if want := words[3] + "|" + strings.Join(words, "|") + "|"; err != nil || string(out) != want {
+		t.Errorf("%s\nprinted %q, %v; want %q", script, out, err, want)
+	}
+	if got := Words(Quote(words...)); !slices.Equal(got, words) {
+		t.Errorf("Words gives %q, want %q", got, words)
+	}
+	if got := written(t, func(w *Writer) { w.Linef("in %s", "\x1b[2J") }); got != `in \x1b[2J`+"\n" {
+		t.Errorf("a line is written as %q", got)
+	}
+}
+
 func TestWordsUnquotes(t *testing.T) {
 	got := Words(`sluice  tune 'a b'\''c' "d e" '' f\ g`)
 	if want := []string{"sluice", "tune", "a b'c", "d e", "", "f g"}; !slices.Equal(got, want) {

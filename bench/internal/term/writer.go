@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"sluice/internal/text"
 )
 
 // Width is the maximum number of columns in a line.
@@ -24,9 +28,9 @@ func NewWriter(out io.Writer) *Writer { return &Writer{out: out} }
 // Err returns the first write error.
 func (w *Writer) Err() error { return w.err }
 
-func (w *Writer) line(text string) {
+func (w *Writer) line(line string) {
 	if w.err == nil {
-		_, w.err = io.WriteString(w.out, strings.TrimRight(text, " ")+"\n")
+		_, w.err = io.WriteString(w.out, text.Printable(strings.TrimRight(line, " "))+"\n")
 	}
 }
 
@@ -56,57 +60,73 @@ func wrap(text string, width int) (lines []string) {
 
 func columns(text string) int { return utf8.RuneCountInString(text) }
 
+// assignment matches the start of a word that sets a variable, which it does only if that part is not quoted.
+var assignment = regexp.MustCompile(`^[A-Z_]+=`)
+
 // Command writes an indented shell command. It quotes the words, and continues long lines with a backslash.
 func (w *Writer) Command(words ...string) {
 	const room = Width - len(` \`)
 	line := " "
 	for i, word := range words {
-		word = quote(word)
-		if i > 0 && columns(line)+1+columns(word) > room {
+		if i > 0 && columns(line)+1+columns(text.Quote(word)) > room {
 			w.line(line + ` \`)
 			line = "   "
 		}
-		line += " " + word
+		variable := assignment.FindString(word)
+		line, word = line+" "+variable, word[len(variable):]
 		// The shell joins the parts of a word again if the continuation is not indented.
-		for columns(line) > room {
-			head := string([]rune(line)[:room])
-			if at := strings.LastIndexAny(head, ",/"); at > room/2 {
-				head = head[:at+1]
-			}
-			if backslashes := len(head) - len(strings.TrimRight(head, `\`)); backslashes%2 == 1 {
-				head = head[:len(head)-1] // keep an escape with its character
-			}
-			w.line(head + `\`)
-			line = line[len(head):]
+		for columns(line+text.Quote(word)) > room {
+			head := fittingPart(word, room-columns(line))
+			w.line(line + text.Quote(head) + `\`)
+			line, word = "", word[len(head):]
 		}
+		line += text.Quote(word)
 	}
 	w.line(line)
 }
 
-// Words splits a shell command into its unquoted words. It performs no expansion.
+// fittingPart returns a prefix of word that has at most width columns when it is quoted.
+func fittingPart(word string, width int) (head string) {
+	for end := range word {
+		if columns(text.Quote(word[:end])) > width {
+			break
+		}
+		head = word[:end]
+	}
+	if at := strings.LastIndexAny(head, ",/"); at > width/2 {
+		return head[:at+1]
+	}
+	return head
+}
+
+// Words splits a shell command into its unquoted words, and undoes text.Quote. It performs no expansion.
 func Words(command string) (words []string) {
 	var word strings.Builder
-	var open rune // the quotation mark to be closed
-	started, escaped := false, false
-	for _, r := range command + " " {
-		switch {
-		case escaped:
-			word.WriteRune(r)
-			escaped = false
-		case r == '\\' && open != '\'':
-			started, escaped = true, true
-		case open != 0 && r == open:
+	var open byte // the quotation mark to be closed, or $ within $'...'
+	started := false
+	for rest := command + " "; rest != ""; rest = rest[1:] {
+		switch c := rest[0]; {
+		case c == '\\' && open == '$' && len(rest) > 3:
+			b, _ := strconv.ParseUint(rest[1:4], 8, 8)
+			word.WriteByte(byte(b))
+			rest = rest[3:]
+		case c == '\\' && open != '\'' && len(rest) > 1:
+			started, rest = true, rest[1:]
+			word.WriteByte(rest[0])
+		case open == '$' && c == '\'', open != 0 && open != '$' && c == open:
 			open = 0
-		case open == 0 && (r == '\'' || r == '"'):
-			started, open = true, r
-		case open == 0 && r == ' ':
+		case open == 0 && strings.HasPrefix(rest, "$'"):
+			started, open, rest = true, '$', rest[1:]
+		case open == 0 && (c == '\'' || c == '"'):
+			started, open = true, c
+		case open == 0 && c == ' ':
 			if started {
 				words = append(words, word.String())
 			}
 			word.Reset()
 			started = false
 		default:
-			word.WriteRune(r)
+			word.WriteByte(c)
 			started = true
 		}
 	}
@@ -116,24 +136,9 @@ func Words(command string) (words []string) {
 // Quote returns a command line for a shell.
 func Quote(words ...string) (line string) {
 	for _, word := range words {
-		line += " " + quote(word)
+		line += " " + text.Quote(word)
 	}
 	return strings.TrimPrefix(line, " ")
-}
-
-// quote escapes shell metacharacters. Unlike quotation marks, backslashes allow a line break inside the word.
-func quote(word string) string {
-	if word == "" {
-		return "''"
-	}
-	var b strings.Builder
-	for _, r := range word {
-		if strings.ContainsRune(" \t\"'`\\$&;|<>()[]{}*?!#~", r) {
-			b.WriteByte('\\')
-		}
-		b.WriteRune(r)
-	}
-	return b.String()
 }
 
 // Count returns "1 member" or "3 members".

@@ -4,7 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"unicode"
+
+	"sluice/internal/text"
 )
 
 // verdict sums up a report and predicts the next start.
@@ -56,13 +57,13 @@ func (r Report) String() string {
 		}
 		paragraphs = append(paragraphs, o.text+indent("    ", o.commands))
 	}
-	var text strings.Builder
+	var out strings.Builder
 	for _, p := range append(paragraphs, r.footer) {
 		if p != "" {
-			text.WriteString(p + "\n\n")
+			out.WriteString(text.PrintableLines(p) + "\n\n")
 		}
 	}
-	return text.String() + limits + "\n"
+	return out.String() + limits + "\n"
 }
 
 // verdictNames are the verdicts in JSON.
@@ -106,15 +107,10 @@ func list(heading string, items []string) string {
 	return heading + indent("  - ", items)
 }
 
-// indent puts each item on a new line. It replaces control characters, which a damaged file can contain.
-func indent(prefix string, items []string) (text string) {
+// indent puts each item on a new line. It escapes control characters, which a damaged file can contain.
+func indent(prefix string, items []string) (lines string) {
 	for _, item := range items {
-		text += "\n" + prefix + strings.Map(func(r rune) rune {
-			if unicode.IsControl(r) {
-				return ' '
-			}
-			return r
-		}, item)
+		lines += "\n" + prefix + text.Printable(item)
 	}
-	return text
+	return lines
 }

@@ -43,7 +43,7 @@ intact and what to run.`,
 // Run runs the command and returns its exit code. args are the arguments after the verb.
 func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
 	fail := func(err error) int {
-		_, _ = fmt.Fprintf(stderr, "sluice doctor: %v\n", err)
+		_, _ = fmt.Fprintf(stderr, "sluice doctor: %s\n", text.PrintableLines(err.Error()))
 		return exitNotExamined
 	}
 	o, err := parse(args, environ)
