@@ -83,6 +83,7 @@ func (s *Seeker) load(ctx context.Context, first *restore.First, source restore.
 			s.progress(step, done, total)
 		}
 	}
+	source.QuotaBytes = s.Storage.Backend.QuotaBytes
 	err := first.Load(ctx, source)
 	s.origin = restoredFrom(cmp.Or(source.Archive.URL, source.File), first.Restored,
 		cmp.Or(first.Time, backup.TakenAt(source.File)))

@@ -47,7 +47,10 @@ func (f *First) Load(ctx context.Context, source Config) error {
 	f.source, f.Restored, f.Members = source, facts.Revision, facts.Members.List()
 	f.Removed, f.Time = facts.Members.RemovedIDs(), source.archived.Time
 	f.revision, err = bump(facts.Revision, source.RevisionBump)
-	return err
+	if err != nil {
+		return err
+	}
+	return source.shrink(ctx, f.path, facts)
 }
 
 // Finish writes the membership of p, and returns p with its first state.

@@ -55,6 +55,7 @@ type Config struct {
 
 	RevisionBump uint64 // if positive, added to the revision, which is then marked as compacted
 	MappingBytes int    // of the database's memory mapping during the restore; 0 fits the file
+	QuotaBytes   int64  // of the member, for a file that must be defragmented; 0 if unknown, negative for none
 
 	// Progress, if not nil, is called repeatedly during each step. total is 0 for a step of unknown length.
 	Progress func(step string, done, total int64)
@@ -245,6 +246,9 @@ func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Foundin
 	if c.archived.History != "" {
 		cluster.ClusterID = c.archivedClusterID(cluster.ClusterID)
 	} else if cluster.ClusterID, err = c.clusterID(ctx, t.stagedDatabase(), facts.Bytes, cluster.ClusterID); err != nil {
+		return Result{}, err
+	}
+	if err := c.shrink(ctx, t.stagedDatabase(), facts); err != nil {
 		return Result{}, err
 	}
 	c.Progress("Writing the new cluster's membership and log", 0, 0)

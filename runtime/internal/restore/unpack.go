@@ -16,9 +16,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"sluice/internal/dbcheck"
+	"sluice/internal/text"
+	"sluice/stages/apply/backend"
 )
 
 // stageBackup writes the database in source to target. It unpacks the formats in which backup tools store snapshots.
+// Of a file that is no database it writes only the start, from which the check of target tells what is wrong.
 func (c *Config) stageBackup(ctx context.Context, source *os.File, size int64, target string) error {
 	var content io.ReadCloser
 	var err error
@@ -31,6 +34,13 @@ func (c *Config) stageBackup(ctx context.Context, source *os.File, size int64, t
 	case dbcheck.Zip:
 		content, err = openZip(packed, size)
 	default: // the check of the copy names any other packing
+		head, err := readHead(io.NewSectionReader(source, 0, size))
+		if err != nil {
+			return err
+		}
+		if backend.StatedBytes(head) == 0 {
+			size = int64(len(head))
+		}
 		return c.copyBackup(ctx, source, size, target)
 	}
 	if err == nil {
@@ -82,17 +92,36 @@ func openZip(source io.ReaderAt, size int64) (io.ReadCloser, error) {
 	return files[0].Open()
 }
 
+func readHead(r io.Reader) ([]byte, error) { return io.ReadAll(io.LimitReader(r, backend.HeadBytes)) }
+
+// excessBytesMax is how far a compressed file may go on after its last page. A snapshot has only its checksum there,
+// and a copy of member/snap/db about 16 MiB of unused space.
+const excessBytesMax = 64 << 20
+
 func unpack(ctx context.Context, content io.Reader, target string, progress func()) (err error) {
+	head, err := readHead(content)
+	if err != nil {
+		return err
+	}
 	dst, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dst.Close()) }()
+	stated := backend.StatedBytes(head)
+	if _, err := dst.Write(head); err != nil || stated == 0 {
+		return err
+	}
+	rest := &io.LimitedReader{R: content, N: stated + excessBytesMax + 1 - int64(len(head))}
 	for ctx.Err() == nil {
 		progress()
-		if n, err := io.Copy(dst, io.LimitReader(content, stepBytes)); err != nil {
+		switch n, err := io.Copy(dst, io.LimitReader(rest, stepBytes)); {
+		case err != nil:
 			return err
-		} else if n < stepBytes {
+		case rest.N == 0:
+			return fmt.Errorf("it goes on for more than %s after its database of %s: "+
+				"if you trust it, unpack it and pass the result", text.Bytes(excessBytesMax), text.Bytes(stated))
+		case n < stepBytes:
 			return dst.Sync()
 		}
 	}

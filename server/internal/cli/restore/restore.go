@@ -39,11 +39,19 @@ func Run(args []string, stdout, stderr io.Writer) int {
 		_ = help.Write(stdout, helpPage())
 		return 0
 	case err != nil:
-		_, _ = fmt.Fprintf(stderr, "sluice restore: %v\nSee sluice restore --help.\n", err)
+		_, _ = fmt.Fprintf(stderr, "sluice restore: %s\nSee sluice restore --help.\n", text.PrintableLines(err.Error()))
 		return exitUsage
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	stopping := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
+		stopping = append(stopping, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), stopping...)
 	defer stop()
+	// With a handler, a closed pipe only loses the output, and does not end the process with the database staged.
+	pipe := make(chan os.Signal, 1)
+	signal.Notify(pipe, syscall.SIGPIPE)
+	defer signal.Stop(pipe)
 	context.AfterFunc(ctx, stop) // a second signal ends the process
 	cfg.Progress = (&progress{out: stderr, now: time.Now}).report
 	result, err := runtime.Restore(ctx, cfg)
@@ -51,7 +59,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 		err = errors.New("interrupted; nothing was restored")
 	}
 	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "sluice restore: %v\n", err)
+		_, _ = fmt.Fprintf(stderr, "sluice restore: %s\n", text.PrintableLines(err.Error()))
 		return exitFailed
 	}
 	_, _ = io.WriteString(stdout, summary(cfg, result)) // the restore has succeeded regardless
@@ -60,7 +68,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 
 func summary(cfg runtime.RestoreConfig, r runtime.RestoreResult) string {
 	out := fmt.Sprintf("Restored revision %d to %s as member %x of the new cluster %x.\n",
-		r.BackupRevision, cfg.DataDir, r.MemberID, r.ClusterID)
+		r.BackupRevision, text.Printable(cfg.DataDir), r.MemberID, r.ClusterID)
 	source := "file"
 	if a := r.Archived; a.History != "" {
 		source = "target"
@@ -104,5 +112,5 @@ func (p *progress) report(step string, done, total int64) {
 	if total > 0 {
 		step = fmt.Sprintf("%s: %d%%", step, done*100/total)
 	}
-	_, _ = fmt.Fprintln(p.out, step)
+	_, _ = fmt.Fprintln(p.out, text.Printable(step))
 }
