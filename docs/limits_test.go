@@ -34,7 +34,22 @@ var limitTests = map[string][]string{
 	"User or role name":        {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
 	"Learners":                 {"stages/apply/members.Learners"},
 	"Revision after a restore": {"runtime/internal/restore.BumpIsLimited"},
-	"Queued client writes":     {"stages/propose.WritesWaitInFrontOfAFullLane"},
+	"Configuration file or root password file": {
+		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
+	},
+	"Nesting in a configuration file": {"server/config.NestingIsLimited"},
+	"Certificates, keys, CA bundles, revocation lists, age identities, AWS profiles and tokens, benchmark results": {
+		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
+		"internal/archive/store.FilesThatTheLibraryReadsAreLimited",
+	},
+	"Saved settings, and Sluice's other small files in the data and backup directories": {
+		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/rules.ShippedCodeReadsNoFileWithoutALimit",
+	},
+	"An object of the archive": {"internal/archive/store.OversizedObjectIsRefused"},
+	"A compressed backup, once unpacked": {
+		"runtime/internal/restore.UnpackingStopsAtTheStatedSize", "runtime/internal/restore.OnlyTheStartOfAnotherFileIsWritten",
+	},
+	"Queued client writes": {"stages/propose.WritesWaitInFrontOfAFullLane"},
 	"Queued lease revocations, membership, alarm and auth requests": {
 		"stages/propose.WritesWaitInFrontOfAFullLane",
 	},

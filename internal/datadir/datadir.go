@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 
 	"sluice/internal/durable"
+	"sluice/internal/durable/smallfile"
 )
 
 // The names of the files. The table has their directories.
@@ -60,7 +61,7 @@ func Read(dir, name string) (content []byte, found bool, err error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
-	content, err = os.ReadFile(path)
+	content, err = smallfile.Data.Read(path)
 	return content, true, err
 }
 

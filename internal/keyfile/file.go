@@ -3,9 +3,10 @@ package keyfile
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
+
+	"sluice/internal/durable/smallfile"
 )
 
 // File is the content of a file, with its name for errors.
@@ -18,7 +19,7 @@ type File struct {
 func Read(path string) (f File, err error) {
 	f.Name = path
 	if path != "" {
-		f.Data, err = os.ReadFile(path)
+		f.Data, err = smallfile.Data.Read(path)
 	}
 	return f, err
 }

@@ -3,14 +3,15 @@ package keyfile
 import (
 	"bytes"
 	"encoding/binary"
-	"os"
 	"strings"
 	"unicode/utf16"
+
+	"sluice/internal/durable/smallfile"
 )
 
 // ReadText returns a file of keys that is not in PEM format, as Text does.
 func ReadText(path string) (string, error) {
-	data, err := os.ReadFile(path)
+	data, err := smallfile.Data.Read(path)
 	return Text(data), err
 }
 

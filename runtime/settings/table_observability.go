@@ -42,8 +42,8 @@ var loggingSpecs = []Spec{
 		Default:  `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`,
 		Field:    "LogRotationJSON",
 		Requires: "enable-log-rotation",
-		Help: "Rotation policy: file size in MB, days and number of old files to keep (0 keeps all), local time " +
-			"in file names, and gzip compression.",
+		Help: "Rotation policy as JSON text, not a path: file size in MB, days and number of old files to keep " +
+			"(0 keeps all), local time in file names, and gzip compression.",
 	},
 	{
 		Name: "warning-apply-duration", Type: Duration, Default: "100ms", Field: "WarnApplyDuration",

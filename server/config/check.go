@@ -136,8 +136,11 @@ func (c *Config) Rotation() (Rotation, error) {
 	var syntax *json.SyntaxError
 	var kind *json.UnmarshalTypeError
 	switch {
-	case errors.As(err, &syntax):
+	case errors.As(err, &syntax) && strings.HasPrefix(c.LogRotationJSON, "{"):
 		return r, fmt.Errorf("improperly formatted log rotation config: %w", err)
+	case errors.As(err, &syntax):
+		return r, fmt.Errorf("improperly formatted log rotation config: %w; --log-rotation-config-json takes the JSON "+
+			`itself, such as {"maxsize": 100}, and not a path`, err)
 	case errors.As(err, &kind):
 		return r, fmt.Errorf("invalid log rotation config: %w", err)
 	}

@@ -59,14 +59,53 @@ func (n *node) UnmarshalYAML(decode func(any) error) error {
 	return decode(&n.text)
 }
 
+// depthMax bounds the nesting of lists and maps, because each level of nodes decodes everything below it again.
+// Settings need three levels.
+const depthMax = 16
+
+var errTooDeep = fmt.Errorf("lists and maps are nested more than %d levels deep", depthMax)
+
+// document is the root node of a YAML document.
+type document struct{ node }
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (d *document) UnmarshalYAML(decode func(any) error) error {
+	var value any
+	if err := decode(&value); err != nil {
+		return err
+	}
+	if depth(value) > depthMax {
+		return errTooDeep
+	}
+	return decode(&d.node)
+}
+
+func depth(value any) (levels int) {
+	var children []any
+	switch v := value.(type) {
+	case []any:
+		children = v
+	case map[any]any:
+		children = slices.Collect(maps.Values(v))
+	default:
+		return 0
+	}
+	for _, child := range children {
+		levels = max(levels, depth(child))
+	}
+	return levels + 1
+}
+
 func (n node) empty() bool { return n.text == "" && len(n.items) == 0 && len(n.fields) == 0 }
 
 // parseFile returns the values of a YAML or JSON file by dotted path, without nulls. As in etcd, the case of keys
 // does not matter.
 func (o *Outcome) parseFile(text []byte) (map[string]node, error) {
-	var root node
+	var root document
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	if err := decoder.Decode(&root); err != nil && !errors.Is(err, io.EOF) {
+	if err := decoder.Decode(&root); errors.Is(err, errTooDeep) {
+		return nil, fmt.Errorf("invalid configuration file: %w", err)
+	} else if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("error converting YAML to JSON: %s%s", yamlProblem(err), syntaxHint(text))
 	} else if err == nil && hasMoreContent(decoder) {
 		o.noEffect(configFileFlag, "everything after the first YAML document in the file is ignored")
@@ -82,12 +121,12 @@ func (o *Outcome) parseFile(text []byte) (map[string]node, error) {
 		o.warnRepeatedKeys(ordered, "")
 	}
 	values := map[string]node{}
-	return values, flatten(root, "", values)
+	return values, flatten(root.node, "", values)
 }
 
 func hasMoreContent(decoder *yaml.Decoder) bool {
 	for {
-		var next node
+		var next document
 		if err := decoder.Decode(&next); err != nil || !next.empty() {
 			return !errors.Is(err, io.EOF)
 		}

@@ -3,10 +3,10 @@ package embed
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"go.uber.org/zap"
 
+	"sluice/internal/durable/smallfile"
 	"sluice/runtime/settings"
 	"sluice/server/config"
 )
@@ -17,7 +17,8 @@ func (c Config) parseFile() (*config.Config, error) {
 		return nil, errors.New("Config.File excludes Name, DataDir, ClientURLs, PeerURLs and Flags")
 	}
 	out := config.Parse(config.Input{
-		Args: []string{"sluice", "--config-file=" + c.File}, ReadFile: os.ReadFile, DefaultHost: config.RouteHost,
+		Args: []string{"sluice", "--config-file=" + c.File}, ReadFile: smallfile.Settings.Read,
+		DefaultHost: config.RouteHost,
 	})
 	parsed := out.Config
 	if parsed == nil {

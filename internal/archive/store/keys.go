@@ -5,11 +5,14 @@ import (
 	"crypto/fips140"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync/atomic"
 	"unicode"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"sluice/internal/durable/smallfile"
 )
 
 // fipsSecretBytesMin gives HMAC the 112 bits below which it panics in FIPS mode. Signing adds four bytes to the secret.
@@ -43,6 +46,10 @@ func (k *keySource) RetrieveWithCredContext(cc *credentials.CredContext) (creden
 func (k *keySource) retrieve(cc *credentials.CredContext) (credentials.Value, error) {
 	if k.flag == MetadataCredentials {
 		k.expiring = &credentials.IAM{}
+		err := checkSizes(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"))
+		if err != nil {
+			return credentials.Value{}, err
+		}
 		return k.expiring.RetrieveWithCredContext(cc)
 	}
 	k.expiring = nil
@@ -60,6 +67,11 @@ func (k *keySource) retrieve(cc *credentials.CredContext) (credentials.Value, er
 	if from := cmp.Or(p.values["credential_process"], p.values["sso_role_name"]); from.value != "" {
 		k.expiring = &credentials.FileAWSCredentials{Filename: p.keysFile, Profile: p.name}
 		var keys credentials.Value
+		if p.keysFile == "" { // the library then reads the default files, which loadProfile may have skipped
+			if err := checkSizes(configFile(), sharedFile()); err != nil {
+				return keys, err
+			}
+		}
 		// The cache files of single sign-on are named by a SHA-1.
 		fips140.WithoutEnforcement(func() { keys, err = k.expiring.RetrieveWithCredContext(cc) })
 		if err != nil { // its text may quote the file or the program's output
@@ -68,6 +80,16 @@ func (k *keySource) retrieve(cc *credentials.CredContext) (credentials.Value, er
 		return keys, nil
 	}
 	return credentials.Value{SignerType: credentials.SignatureAnonymous}, p.missingKeys()
+}
+
+// checkSizes applies the size limit to files that the library reads itself.
+func checkSizes(paths ...string) error {
+	for _, path := range paths {
+		if err := smallfile.Data.Check(path); err != nil {
+			return setupError{err}
+		}
+	}
+	return nil
 }
 
 func staticKeys(id, secret, token setting, secretName string) (credentials.Value, error) {

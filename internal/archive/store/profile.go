@@ -56,9 +56,9 @@ func loadProfile(credentialsFlag string) (profile, error) {
 	case variable("AWS_ACCESS_KEY_ID").value == "":
 		p.keysFile = shared
 	}
-	p.mergeIfUsable(cmp.Or(variable("AWS_CONFIG_FILE").value, homeFile("config")))
+	p.mergeIfUsable(configFile())
 	if p.keysFile == "" {
-		p.mergeIfUsable(cmp.Or(shared, homeFile("credentials")))
+		p.mergeIfUsable(sharedFile())
 		return p, nil
 	}
 	p.forgetKeys() // a named file is the only source of keys
@@ -129,4 +129,10 @@ func (p *profile) add(section *ini.Section, path string) {
 			set(key.Name()+"."+strings.ToLower(trim(name)), value)
 		}
 	}
+}
+
+func configFile() string { return cmp.Or(variable("AWS_CONFIG_FILE").value, homeFile("config")) }
+
+func sharedFile() string {
+	return cmp.Or(variable("AWS_SHARED_CREDENTIALS_FILE").value, homeFile("credentials"))
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/durable/smallfile"
 	"sluice/runtime/internal/compat"
 	"sluice/stages/persist/wal"
 )
@@ -28,7 +29,7 @@ func (c *Config) CheckCompatible(ctx context.Context) error {
 // ReadForeign is compat.Read for a directory that another program has used last. For any other it returns nil, so only
 // the first start pays for the check.
 func (c *Config) ReadForeign(ctx context.Context) (*compat.Directory, error) {
-	marker, _ := os.ReadFile(filepath.Join(c.MemberDir, rulesMarker))
+	marker, _ := smallfile.Data.Read(filepath.Join(c.MemberDir, rulesMarker))
 	if len(marker) > 0 || c.WAL.Disk != nil || !wal.Exists(c.disk(), c.WAL.Dir) || c.checkLogLocation() != nil {
 		return nil, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/datadir"
+	"sluice/internal/durable/smallfile"
 	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -117,7 +118,7 @@ func impliedCommit(entries []*raftpb.Entry) *raftpb.Entry {
 // After a clean stop, none of them has been applied here before.
 func (s *Storage) snapshotAfterUpgrade(table *members.Table) error {
 	marker := filepath.Join(s.cfg.MemberDir, rulesMarker)
-	if text, err := os.ReadFile(marker); err == nil && string(text) == applyRules {
+	if text, err := smallfile.Data.Read(marker); err == nil && string(text) == applyRules {
 		return nil
 	}
 	applied, _ := s.Backend.ConsistentIndex()

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"sluice/internal/datadir"
+	"sluice/internal/durable/smallfile"
 )
 
 // Name is the name of the link in the data directory, and of the socket in a runtime directory.
@@ -63,7 +64,7 @@ func locate(dataDir string) (path string, reference fs.FileInfo, err error) {
 }
 
 func readPathFile(file string) (string, error) {
-	text, err := os.ReadFile(file)
+	text, err := smallfile.Data.Read(file)
 	return strings.TrimSuffix(string(text), "\n"), err
 }
 

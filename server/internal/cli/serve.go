@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/durable/smallfile"
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/daemon"
@@ -29,7 +30,7 @@ const codeRestart = -1
 func runMember(in Invocation, notices []config.Notice, commands []Command) (code int, received os.Signal) {
 	std := in.Streams
 	out := config.Parse(config.Input{
-		Args: in.Args, Environ: in.Environ, ReadFile: os.ReadFile, DefaultHost: config.RouteHost,
+		Args: in.Args, Environ: in.Environ, ReadFile: smallfile.Settings.Read, DefaultHost: config.RouteHost,
 		CheckLogOutputs: daemon.CheckLogOutputs,
 	})
 	out.Notices = append(notices, out.Notices...)

@@ -4,6 +4,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"sluice/internal/durable/smallfile"
 )
 
 // continuedName is the marker that names the backups of lost clusters whose data a later one has in full. It is in the
@@ -43,6 +45,6 @@ func MarkContinued(dir string, p Predecessor) error {
 
 // continued returns the names in the marker. An unreadable marker only leaves backups unpruned.
 func (d directory) continued() []string {
-	text, _ := os.ReadFile(d.join(continuedName))
+	text, _ := smallfile.Data.Read(d.join(continuedName))
 	return strings.Fields(string(text))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice/internal/durable"
+	"sluice/internal/durable/smallfile"
 )
 
 const tempSuffix = ".tmp"
@@ -132,7 +133,7 @@ func (d directory) readVouched() (string, error) {
 	if d.own != nil {
 		return d.own.Vouched, nil
 	}
-	text, err := os.ReadFile(d.join(d.markerName()))
+	text, err := smallfile.Data.Read(d.join(d.markerName()))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}

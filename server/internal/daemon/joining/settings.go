@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/durable/smallfile"
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/cli/restore"
@@ -116,7 +117,7 @@ func founds(c *config.Config) bool {
 
 func readPassword(c *config.Config) (string, error) {
 	path := c.Text(passwordSetting)
-	content, err := os.ReadFile(path)
+	content, err := smallfile.Settings.Read(path)
 	password := strings.TrimPrefix(string(content), "\ufeff")
 	password = strings.TrimRight(password, "\r\n")
 	if c.ExactRootPassword && password != "" {

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/datadir"
+	"sluice/internal/durable/smallfile"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 	"sluice/stages/persist/wal"
@@ -153,7 +154,7 @@ func (f *File) path() (path string) {
 }
 
 func (f *File) read() (map[string]string, error) {
-	text, err := os.ReadFile(f.path())
+	text, err := smallfile.Data.Read(f.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return map[string]string{}, nil
 	} else if err != nil {
