@@ -47,7 +47,8 @@ var limitTests = map[string][]string{
 	},
 	"An object of the archive": {"internal/archive/store.OversizedObjectIsRefused"},
 	"A compressed backup, once unpacked": {
-		"runtime/internal/restore.UnpackingStopsAtTheStatedSize", "runtime/internal/restore.OnlyTheStartOfAnotherFileIsWritten",
+		"runtime/internal/restore.UnpackingStopsAtTheStatedSize",
+		"runtime/internal/restore.OnlyTheStartOfAnotherFileIsWritten",
 	},
 	"Queued client writes": {"stages/propose.WritesWaitInFrontOfAFullLane"},
 	"Queued lease revocations, membership, alarm and auth requests": {

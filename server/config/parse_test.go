@@ -93,8 +93,8 @@ func starts() []start {
 		{args: "--log-outputs default,stderr", code: verify, err: `multi logoutput for "default" is not supported yet`},
 		{args: "--enable-log-rotation", code: verify,
 			err: "--log-outputs requires a single file path when --log-rotate-config-json is defined"},
-		{args: "--enable-log-rotation --log-outputs /nodir/x --log-rotation-config-json {foo", code: verify, err: "improperly " +
-			"formatted log rotation config: invalid character 'f' looking for beginning of object key string"},
+		{args: "--enable-log-rotation --log-outputs /nodir/x --log-rotation-config-json {foo", code: verify,
+			err: "improperly formatted log rotation config: invalid character 'f' looking for beginning of object key string"},
 		{args: `--enable-log-rotation --log-outputs /nodir/x --log-rotation-config-json {"maxsize":"a"}`, code: verify,
 			err: "invalid log rotation config: json: cannot unmarshal string into Go struct field " +
 				"X of type int"},
