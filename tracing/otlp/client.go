@@ -75,9 +75,9 @@ func (c *connection) useGRPC(options ...grpc.DialOption) error {
 }
 
 func (c *connection) useHTTP() {
-	client := &http.Client{Transport: &http.Transport{
+	client := &http.Client{Transport: retryAfterTransport{&http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.to.tls.Clone(), ForceAttemptHTTP2: true,
-	}}
+	}}}
 	compression := otlptracehttp.NoCompression
 	if c.to.gzip {
 		compression = otlptracehttp.GzipCompression

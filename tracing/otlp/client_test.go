@@ -3,6 +3,7 @@ package otlp
 import (
 	"context"
 	"encoding/pem"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -186,6 +187,45 @@ func TestASpanExporterGetsWhatACollectorWould(t *testing.T) {
 		}
 		if want := scopes[scope.Scope.Name]; !proto.Equal(scope, want) {
 			t.Errorf("got\n%v\nwant\n%v", scope, want)
+		}
+	}
+}
+
+func TestRetryAfterBeyondTheTimeoutPostponesTheNextExport(t *testing.T) {
+	const date = "Mon, 01 Jan 2024 00:00:00 GMT"
+	for _, c := range []struct {
+		status int
+		header string
+		want   time.Duration
+	}{
+		{http.StatusTooManyRequests, "120", 2 * time.Minute},
+		{http.StatusServiceUnavailable, "Mon, 01 Jan 2024 00:01:00 GMT", time.Minute},
+		{http.StatusServiceUnavailable, "99999999999999999999", math.MaxInt32 * time.Second},
+		{http.StatusServiceUnavailable, "soon", 0},
+		{http.StatusBadRequest, "120", 0},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Date", date)
+			w.Header().Set("Retry-After", c.header)
+			w.WriteHeader(c.status)
+		}))
+		delay := time.Duration(-1)
+		// On a busy machine, a short timeout can end before the collector's response.
+		for ms := 50; delay != c.want && ms < 5000; ms *= 3 {
+			cfg, _ := withEnv(Config{HTTP: true, Address: server.URL}, "TIMEOUT="+strconv.Itoa(ms))
+			e, err := New(cfg)
+			if err == nil {
+				err = e.client.Start(t.Context())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			delay = e.upload(t.Context(), nil).Delay
+			e.stop()
+		}
+		server.Close()
+		if delay != c.want {
+			t.Errorf("status %d with Retry-After %q: the next export follows after %v", c.status, c.header, delay)
 		}
 	}
 }

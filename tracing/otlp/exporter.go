@@ -169,12 +169,14 @@ func (e *Exporter) Run(ctx context.Context) error {
 func (e *Exporter) upload(ctx context.Context, spans []*tracepb.ResourceSpans) export.Result {
 	ctx, cancel := context.WithTimeout(ctx, e.to.timeout)
 	defer cancel()
+	ctx, retryAfter := withRetryAfter(ctx)
 	err := e.client.UploadTraces(ctx, spans)
 	if err == nil {
 		return export.Result{}
 	}
 	rejected, partial := rejectedSpans(err)
-	return export.Result{Failed: !partial, Rejected: rejected, Delay: requestedDelay(err), Message: e.to.errorText(err)}
+	delay := max(requestedDelay(err), *retryAfter)
+	return export.Result{Failed: !partial, Rejected: rejected, Delay: delay, Message: e.to.errorText(err)}
 }
 
 func (e *Exporter) stop() {
