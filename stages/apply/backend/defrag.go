@@ -232,6 +232,12 @@ func (b *Backend) swap(f *file, index, term uint64) error {
 	b.adopt(f)
 	f.mapped = max(f.mapped, mappingBytes(t.tx.Size()))
 	b.publish(t, 0)
+	if b.cfg.Mlock {
+		old.unlockMemory()
+		if err = f.lockMemory(); err != nil { // the file is in place and usable, and the next start reports it too
+			b.log.Error("the database is no longer locked in memory", zap.String("path", b.cfg.Path), zap.Error(err))
+		}
+	}
 	old.closer = b.closing
 	old.leave()
 	return nil

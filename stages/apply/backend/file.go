@@ -230,7 +230,6 @@ func (cfg *Config) boltOptions(size int64) *bolt.Options {
 		InitialMmapSize: int(cfg.mappingBytes(size)),
 		NoSync:          cfg.UnsafeNoFsync,
 		NoGrowSync:      cfg.UnsafeNoFsync,
-		Mlock:           cfg.Mlock,
 		PageSize:        newPageBytes,
 	}
 	if cfg.FreelistType == "array" {
@@ -284,6 +283,7 @@ func (f *file) begin(index, term uint64) (t *txn, err error) {
 		}
 		t.buckets[i] = fileBucket{pages, f.monitor}
 	}
+	t.pageBytes = f.db.Info().PageSize
 	t.keyHeight = t.buckets[Key].pages.Height()
 	f.holds.Add(1)
 	f.open.Add(1)

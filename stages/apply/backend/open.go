@@ -49,7 +49,13 @@ func Open(cfg Config) (*Backend, error) {
 			return nil, err
 		}
 	}
-	t, err := f.begin(index, term)
+	var t *txn
+	if cfg.Mlock {
+		err = f.lockMemory()
+	}
+	if err == nil {
+		t, err = f.begin(index, term)
+	}
 	if err != nil {
 		f.leave()
 		return nil, fmt.Errorf("open database %s: %w", cfg.Path, err)

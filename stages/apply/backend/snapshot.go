@@ -52,6 +52,9 @@ func (s *Snapshot) Release() {
 // Promised reports whether the snapshot's read transaction is still to come, so that a read of the file would wait.
 func (s *Snapshot) Promised() bool { return s.base.txn.Load() == nil }
 
+// PageBytes returns the page size of the snapshot's file. Like a read, it waits for a promised transaction.
+func (s *Snapshot) PageBytes() int { return s.base.wait().pageBytes }
+
 // Get is Reader's.
 func (s *Snapshot) Get(b Bucket, key []byte) []byte {
 	for _, l := range s.layers {
@@ -139,6 +142,7 @@ type txn struct {
 	tree        *boltfile.File // the pages of tx
 	data        []byte         // their mapping
 	buckets     [buckets]fileBucket
+	pageBytes   int // of the file
 	keyHeight   int // of bucket Key
 	index, term uint64
 	err         error // no transaction could be opened: the member is stopping

@@ -154,6 +154,7 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes []Deletion, done boo
 		c.hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 		c.from = revision{}.append(nil)
 	}
+	c.rewrites.setPageBytes(pageBytesOf(v.reader))
 	c.prefetch(v)
 	last, bytes, disturbed := c.scanned+recordsMax, 0, c.Disturbed()
 	for skipped := 0; !c.done && c.scanned < last && bytes < scanBytes && skipped < skipMax; {
