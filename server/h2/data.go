@@ -14,8 +14,10 @@ import (
 const (
 	// prefixBytes is what a gRPC message begins with: whether it is compressed, and its length.
 	prefixBytes = 5
-	// bodyBytesFirst is the first buffer of a message. Only a RequestBudget allocates a larger announced length at once.
+	// bodyBytesFirst is the largest first buffer of a message that no RequestBudget counts.
 	bodyBytesFirst = 16 << 10
+	// countedGrowth is how many times the received part of a counted message its buffer may hold. Growing copies.
+	countedGrowth = 16
 	// grantMax keeps a window that is opened for a whole message below HTTP/2's limit.
 	grantMax = 1 << 30
 )
@@ -131,7 +133,7 @@ func (c *conn) assemble(s *stream, n int) error {
 			}
 			n -= len(b)
 			if s.prefixed += copy(s.prefix[s.prefixed:], b); s.prefixed == prefixBytes {
-				s.begin()
+				s.begin(n)
 			}
 			continue
 		}
@@ -148,8 +150,8 @@ func (c *conn) assemble(s *stream, n int) error {
 	return nil
 }
 
-// begin starts a message whose prefix is there.
-func (s *stream) begin() {
+// begin starts a message whose prefix is there. Its frame has n more bytes.
+func (s *stream) begin(n int) {
 	most := s.c.srv.cfg.MessageBytesMax
 	length := binary.BigEndian.Uint32(s.prefix[1:])
 	if uint64(length) > math.MaxInt {
@@ -169,7 +171,7 @@ func (s *stream) begin() {
 		s.complete()
 		return
 	}
-	if err := s.openBody(); err != nil {
+	if err := s.openBody(prefixBytes + n); err != nil {
 		s.skip = true
 		s.deliver(message{err: err})
 	}
@@ -179,8 +181,8 @@ func (s *stream) begin() {
 // one.
 func (s *stream) room(n int) []byte {
 	b := *s.body
-	if len(b) == cap(b) && s.claim != nil { // the budget has reserved the rest
-		b = append(make([]byte, 0, s.want), b...)
+	if len(b) == cap(b) && s.claim != nil {
+		b = append(make([]byte, 0, s.countedBytes(len(b))), b...)
 		*s.body = b
 	} else if len(b) == cap(b) {
 		grown := s.c.srv.cfg.Buffers.Get(min(s.want, 4*len(b)))

@@ -17,16 +17,24 @@ func (s *stream) budget() *RequestBudget {
 // counted reports whether a message of n bytes counts towards the budget.
 func (s *stream) counted(n int) bool { return n > bodyBytesFirst && s.budget() != nil }
 
-// openBody allocates the buffer of a new message, or refuses the message. The connection's reader calls it.
-func (s *stream) openBody() (err error) {
+// countedBytes returns the buffer size for a counted message of which n bytes have arrived. Beyond recvWindow, data
+// arrives only once the budget has reserved the rest.
+func (s *stream) countedBytes(n int) int {
+	if n < recvWindow {
+		return min(s.want, countedGrowth*n, recvWindow)
+	}
+	return min(s.want, countedGrowth*n)
+}
+
+// openBody allocates the first buffer of a new message, or refuses the message. Its size follows the n bytes in the
+// current frame, because announcing a length costs a client nothing. The connection's reader calls it.
+func (s *stream) openBody(n int) (err error) {
 	if !s.counted(s.want) {
-		s.body = s.c.srv.cfg.Buffers.Get(min(s.want, bodyBytesFirst))
+		s.body = s.c.srv.cfg.Buffers.Get(min(s.want, n, bodyBytesFirst))
 	} else if s.claim, err = s.budget().beginUpload(s, s.want); err != nil {
 		return err
-	} else if s.claim.withheld.Load() {
-		s.body = s.claim.Get(recvWindow)
 	} else {
-		s.body = s.claim.Get(s.want)
+		s.body = s.claim.Get(s.countedBytes(n))
 	}
 	*s.body = (*s.body)[:0]
 	return nil

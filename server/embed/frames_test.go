@@ -1,0 +1,25 @@
+package embed_test
+
+import (
+	"strings"
+	"testing"
+
+	"sluice/internal/testkit/slow"
+	"sluice/internal/testkit/tinyframes"
+	"sluice/server/embed"
+)
+
+func TestRequestsInTinyFramesHoldMemoryInProportion(t *testing.T) {
+	slow.Test(t)
+	for transport, allowance := range map[string]tinyframes.Allowance{
+		"native": tinyframes.ByData, "grpc-go": tinyframes.ByFrame,
+	} {
+		t.Run(transport, func(t *testing.T) {
+			m := startReady(t, embed.Config{
+				DataDir: t.TempDir(), ClientURLs: []string{"http://127.0.0.1:0"},
+				Flags: []string{"--unsafe-no-fsync", "--transport=" + transport},
+			})
+			tinyframes.Check(t, strings.TrimPrefix(m.ClientURLs()[0], "http://"), allowance)
+		})
+	}
+}

@@ -1,0 +1,14 @@
+package proxy
+
+import (
+	"testing"
+
+	"sluice/internal/testkit/slow"
+	"sluice/internal/testkit/tinyframes"
+)
+
+func TestRequestsInTinyFramesHoldMemoryInProportion(t *testing.T) {
+	slow.Test(t)
+	_, address := startProxy(t, startMember(t), func(o *options) { o.streamsMax = 10_000 })
+	tinyframes.Check(t, address, tinyframes.ByFrame)
+}
