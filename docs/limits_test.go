@@ -108,6 +108,15 @@ var limitTests = map[string][]string{
 	},
 	"A client that does not respond to a ping": {"server/h2.ServerPings"},
 	"A new connection that sends nothing":      {"server/rpc.SilentConnectionIsClosedAfter30Seconds"},
+	"At a stop: in-flight calls and the delivery of their responses": {
+		"server/rpc.Shutdown", "server/embed.CloseDeliversResponsesOverASlowLink",
+	},
+	"At a stop: a client that takes none of the data in its socket": {
+		"server/internal/drain.PatienceDependsOnWhatIsUnsent",
+	},
+	"At a stop: a client that has acknowledged all data, sends nothing and does not close": {
+		"server/internal/drain.PatienceDependsOnWhatIsUnsent",
+	},
 	"An idle HTTP/1.1 connection to a client URL": {
 		"server/rpc.IdleHTTPConnectionIsClosedAfterFiveMinutes",
 	},
