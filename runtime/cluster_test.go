@@ -822,6 +822,7 @@ func TestLeasesAcrossMembers(t *testing.T) {
 		if _, err := c.members[c.followers()[0]].Renew(t.Context(), 6); !errors.Is(err, expire.ErrNotFound) {
 			t.Errorf("renewal of a lease that is not there: %v", err)
 		}
+		wait.Advance(3 * time.Second) // so that the renewal decides, and not the last election's extension
 		renewed := time.Now()
 		if _, err := c.members[0].Renew(t.Context(), 5); err != nil {
 			t.Fatal(err)
@@ -829,7 +830,7 @@ func TestLeasesAcrossMembers(t *testing.T) {
 		for get(c.members[1], "leased/5") != "" {
 			time.Sleep(50 * time.Millisecond)
 		}
-		if d := time.Since(renewed); d < ttl*time.Second || d > (ttl+2)*time.Second {
+		if d := time.Since(renewed); d < ttl*time.Second || d > (ttl+1)*time.Second {
 			t.Errorf("the lease has lived for %v", d)
 		}
 		c.same()

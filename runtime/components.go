@@ -48,7 +48,10 @@ func newRecovery(m *Member) *recovery.Workers {
 
 // buildSafeguards builds the guards and the recovery workers, which send their own entries to out.
 func (m *Member) buildSafeguards(out system.Proposer) {
-	m.usage = usage.NewMonitor(usage.Store{Read: viewReader(m.apply), Revision: m.apply.Revision})
+	m.usage = usage.NewMonitor(usage.Store{
+		Read: viewReader(m.apply), Revision: m.apply.Revision, LeaderChanged: m.replicate.Changed,
+		CatchUp: func(ctx context.Context) bool { return m.Leader() != 0 && m.Barrier(ctx, nil) == nil },
+	})
 	m.alarms = system.Alarms{Member: m, Log: m.log, Usage: m.usage}
 	m.buildAdmission()
 	m.recovery.Build(recovery.Stages{
@@ -148,7 +151,6 @@ func (m *Member) tick(ctx context.Context) error {
 			m.propose.Tick()
 			m.watch.Tick()
 			m.expire.Tick()
-			m.usage.Tick()
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-m.stopping:

@@ -6,6 +6,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/mailbox"
 	"sluice/runtime/internal/join"
+	"sluice/runtime/internal/worker"
 	"sluice/stages/watch"
 )
 
@@ -253,6 +254,16 @@ func workerLoops() []loop {
 				blocking("scrubber", "digests"),
 			},
 		},
+		{name: "usage-sampler", finding: stops, run: func(m *Member) runFunc {
+			return func(ctx context.Context) error {
+				ctx, cancel := worker.UntilStop(ctx, m.env)
+				defer cancel()
+				m.usage.Run(ctx)
+				return nil
+			}
+		}, sends: []Edge{
+			blocking("propose", "read barriers"),
+		}},
 		{name: "leaver", finding: stops, run: func(m *Member) runFunc {
 			self := m.cfg.self(m.boot.ClusterID, m.Tables().Members)
 			return m.directory.IfSuperseded(m.leadership.RunRemoval, m.ready, self.Superseded)

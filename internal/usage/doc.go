@@ -6,8 +6,8 @@
 // A level of prefixes ends at a slash. Keys without one are grouped at other punctuation, by a leading word, or by a
 // leading binary byte; hashes and numbers form no groups. By default, a prefix is broken down if it has a tenth of the
 // bytes or writes. If a level has more than 1,000 entries, or all levels more than 4,000, only those with 0.1 % are
-// listed. Every figure is exact. Writes are averaged over a minute, or over the last 20,000 revisions if that is
-// shorter.
+// listed. Every size and count is exact. Writes are averaged over a minute, but over no more than 20,000 revisions,
+// and only since the member has caught up with its leader.
 //
 // A member makes one report at a time, and then pauses for nine times as long, or at most five seconds.
 package usage

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/periodic"
 	"sluice/internal/sleep"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
@@ -27,6 +28,10 @@ const (
 type Store struct {
 	Read     func(func(*apply.View)) // holds the view during the call
 	Revision func() int64            // never blocks
+	// CatchUp waits until the member has applied all that was committed before the call, and reports whether it has.
+	CatchUp func(context.Context) bool
+	// LeaderChanged returns a channel that is closed at the next change or loss of the leader.
+	LeaderChanged func() <-chan struct{}
 }
 
 // Monitor reports on a running member. It is safe for concurrent use.
@@ -48,16 +53,46 @@ type Monitor struct {
 	largestAt time.Time
 }
 
-// NewMonitor returns a monitor that counts writes from now on.
+// NewMonitor returns a monitor, which counts writes while Run runs.
 func NewMonitor(store Store) *Monitor {
 	m := &Monitor{store: store, turn: make(chan struct{}, 1)}
-	m.window.Store(&window{{time.Now(), store.Revision()}})
+	m.window.Store(new(window))
 	return m
 }
 
-// Tick samples the revision. One goroutine calls it, at least once a second. It never blocks.
-func (m *Monitor) Tick() {
-	m.window.Store(new(m.window.Load().add(sample{time.Now(), m.store.Revision()})))
+// Run samples the revision until ctx ends. Revisions are dated by when this member applies them, so the window begins
+// only once the member has caught up, and again whenever it may have missed some.
+func (m *Monitor) Run(ctx context.Context) {
+	ticker := periodic.NewTicker(sampleInterval)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		m.window.Store(new(window))
+		changed := m.store.LeaderChanged()
+		if m.store.CatchUp(ctx) {
+			m.sampleUntil(ctx, ticker.C, changed)
+			continue
+		}
+		select {
+		case <-changed:
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// sampleUntil returns when the leader changes, or the process turns out to have been frozen.
+func (m *Monitor) sampleUntil(ctx context.Context, ticks <-chan time.Time, changed <-chan struct{}) {
+	for last := time.Now(); time.Since(last) <= sampleGapMax; {
+		last = time.Now()
+		m.window.Store(new(m.window.Load().add(sample{last, m.store.Revision()})))
+		select {
+		case <-ticks:
+		case <-changed:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // Report returns the usage as of the call or later. Reports are made one at a time, with pauses, and callers that wait

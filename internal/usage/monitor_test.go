@@ -22,11 +22,15 @@ func monitorOf(s testStore, cost time.Duration) (m *Monitor, reads *int) {
 	}}), reads
 }
 
-func TestRecentWritesCoverTheLastMinuteSinceTheCompaction(t *testing.T) {
+func TestRecentWritesCoverTheLastMinuteSinceTheCompactionAndTheCatchUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		s.fill("old/%d", 50, 1)
 		m, _ := monitorOf(s, 0)
+		changes, caughtUp := make(chan struct{}), make(chan struct{})
+		m.store.LeaderChanged = func() <-chan struct{} { return changes }
+		m.store.CatchUp = func(context.Context) bool { <-caughtUp; return true }
+		go m.Run(t.Context())
 		want := func(seconds float64, writes int64) {
 			t.Helper()
 			r, err := m.Report(t.Context(), Query{})
@@ -38,10 +42,16 @@ func TestRecentWritesCoverTheLastMinuteSinceTheCompaction(t *testing.T) {
 		run := func(seconds int) {
 			for range 2 * seconds {
 				s.put("new/k", 1)
-				time.Sleep(time.Second / 2)
-				m.Tick()
+				wait.Advance(time.Second / 2)
 			}
 		}
+		catchUp := func() {
+			run(3)
+			want(0, 0)
+			caughtUp <- struct{}{}
+			wait.Advance(0)
+		}
+		catchUp()
 		run(10)
 		want(10, 20)
 		run(100)
@@ -50,6 +60,10 @@ func TestRecentWritesCoverTheLastMinuteSinceTheCompaction(t *testing.T) {
 			t.Fatal(err)
 		}
 		want(5, 10)
+		changes <- struct{}{}
+		catchUp()
+		run(2)
+		want(2, 4)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 const (
 	sampleInterval = time.Second
+	sampleGapMax   = 5 * time.Second
 	samplesMax     = 60
 	// recentRevisionsMax shortens the window under a heavy load, because a report reads every write in it.
 	recentRevisionsMax = 20_000
@@ -21,11 +22,8 @@ type sample struct {
 // window has the samples of the last minute, oldest first. Its values are immutable.
 type window []sample
 
-// add returns the window with s, unless the last sample is too recent.
+// add returns the window with s.
 func (w window) add(s sample) window {
-	if len(w) > 0 && s.at.Sub(w[len(w)-1].at) < sampleInterval {
-		return w
-	}
 	return append(slices.Clip(w[max(0, len(w)+1-samplesMax):]), s)
 }
 

@@ -128,8 +128,9 @@ var securitySpecs = []Spec{
 		Help: "Maximum TLS version: TLS1.2 or TLS1.3. Empty uses Go's default.",
 	},
 	{
-		Name: "cors", Type: OriginList, Default: "*", Field: "CORS",
-		Help: "Origins (scheme://host:port) allowed to make cross-origin HTTP requests.",
+		Name: "cors", Type: OriginList, Field: "CORS",
+		Help: "Origins (scheme://host:port) whose web pages may call the JSON API, or * for all, as in etcd. " +
+			"The pages of other origins are refused.",
 	},
 	{
 		Name: "host-whitelist", Type: TextSet, Default: "*", Field: "HostWhitelist",

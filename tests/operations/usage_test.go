@@ -20,6 +20,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 // usageRow and usageReport are the JSON output of sluice usage.
@@ -32,9 +33,10 @@ type usageRow struct {
 }
 
 type usageReport struct {
-	Revision int64      `json:"revision"`
-	Total    usageRow   `json:"total"`
-	Rows     []usageRow `json:"rows"`
+	Revision      int64      `json:"revision"`
+	RecentSeconds float64    `json:"recent_seconds"`
+	Total         usageRow   `json:"total"`
+	Rows          []usageRow `json:"rows"`
 }
 
 // stored describes the report without its recent writes.
@@ -97,9 +99,33 @@ func awaitApplied(t *testing.T, d *process.Daemon) {
 	check(t, errOf(connect(t, "", d).Get(bounded(t), "any")))
 }
 
+// awaitWriteCounts returns once the members have begun to count recent writes.
+func awaitWriteCounts(t *testing.T, members ...*process.Daemon) {
+	t.Helper()
+	for _, d := range members {
+		wait.For(t, "a rate of writes", func() bool { return usageOf(t, "--endpoint", d.Client).RecentSeconds > 0 })
+	}
+}
+
+func TestUsageCountsNoCatchUpAsRecentWrites(t *testing.T) {
+	t.Parallel()
+	program := testkit.Sluice(t)
+	c := startCluster(t, program, program, program)
+	client, absent := connect(t, "", c.Members[0]), c.Members[2]
+	check(t, absent.Stop())
+	revision := fillForUsage(t, client)
+	startDaemon(t, absent)
+	awaitWriteCounts(t, absent)
+	got := usageOf(t, "--endpoint", absent.Client)
+	if got.Revision != revision || got.Total.RecentWrites != 0 {
+		t.Errorf("%d recent writes at revision %d, want none at %d", got.Total.RecentWrites, got.Revision, revision)
+	}
+}
+
 func TestUsageListsPrefixesOfMembersAndSnapshots(t *testing.T) {
 	program := testkit.Sluice(t)
 	c := startCluster(t, program, program, program)
+	awaitWriteCounts(t, c.Members...)
 	client := connect(t, "", c.Members[0])
 	revision := fillForUsage(t, client)
 
