@@ -40,6 +40,12 @@ var errorTexts = []struct {
 	{"response too large", []string{"grpc: trying to send message larger"}},
 	{"too many requests", []string{"too many requests"}},
 	{"database space exceeded", []string{"mvcc: database space exceeded"}},
+	{"not enough space on the volume", []string{"not enough space"}},
+	{"lease already exists", []string{"lease already exists"}},
+	{"membership change refused", []string{
+		"unhealthy cluster", "re-configuration failed", "can only promote", "too many learner", "member ID already exist",
+		"member not found", "Peer URLs already exists", "bad leader transferee",
+	}},
 	{"prefix quota exceeded", []string{"prefix quota exceeded"}},
 	{Compacted, []string{"mvcc: required revision has been compacted"}},
 	{"revision in the future", []string{"mvcc: required revision is a future revision"}},
@@ -56,6 +62,9 @@ func ReasonOf(message string) Reason {
 		_, message, _ = strings.Cut(message, " desc = ")
 	}
 	message = strings.TrimPrefix(message, "etcdserver: ")
+	if strings.HasPrefix(message, "defragment ") { // the cause follows the file's path
+		message = message[max(0, strings.Index(message, "not enough space")):]
+	}
 	for _, row := range errorTexts {
 		for _, prefix := range row.prefixes {
 			if strings.HasPrefix(message, prefix) {
