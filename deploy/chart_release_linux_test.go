@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	authValues   = "auth: {rootSecret: root}\n"
+	authValues   = "auth: {rootSecret: root}\ntrustedNetwork: true\n"
 	secureValues = "tls: {clientSecret: client, peerSecret: peer}\n" + authValues
 	threeMembers = "pod/$NAME-{0,1,2} pvc/data-$NAME-{0,1,2}"
 )
@@ -29,7 +29,7 @@ func TestChartReleases(t *testing.T) {
 	c := startControlPlane(t)
 	must(t, create(c.api, "/api/v1/namespaces", restrictedNamespace))
 	wantAccepted(t, c.api, "-f", allValues)
-	wantAccepted(t, c.api, "--set=replicaCount=1,tls.clientSecret=client,tls.clientCertAuth=false")
+	wantAccepted(t, c.api, "--set=replicaCount=1,tls.clientSecret=client,tls.clientCertAuth=false,trustedNetwork=true")
 
 	scenario := func(name, deploy string, manual chartManual, follow func(chartUser)) {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -131,6 +132,36 @@ func TestChartRendersOrdinaryValues(t *testing.T) {
 		"tier: store", "AWS_CA_BUNDLE", "mountPath: /etc/ca", "name: private-ca", "nodeAffinity:", "topologyKey: rack")
 }
 
+func TestChartClosesThePeerPortByDefault(t *testing.T) {
+	type port struct {
+		Protocol      string
+		Port, EndPort int
+	}
+	var policy struct {
+		Spec struct {
+			Ingress []struct {
+				From  []json.RawMessage
+				Ports []port
+			}
+		}
+	}
+	text := render(t, "--set=auth.rootSecret=root,trustedNetwork=true", "-s", "templates/networkpolicy.yaml")
+	testkit.Check(t, yaml.Unmarshal([]byte(text), &policy))
+	for number, want := range map[int]bool{2379: true, 2380: false, 2381: true, 15090: true} {
+		covers := func(p port) bool { return p.Protocol == "" && p.Port <= number && number <= max(p.Port, p.EndPort) }
+		open := false
+		for _, rule := range policy.Spec.Ingress {
+			open = open || rule.From == nil && (rule.Ports == nil || slices.ContainsFunc(rule.Ports, covers))
+		}
+		if open != want {
+			t.Errorf("port %d is open to everybody: %t", number, open)
+		}
+	}
+	if strings.Contains(render(t, "--set=networkPolicy.protectPeers=false"), "kind: NetworkPolicy") {
+		t.Error("the policy cannot be turned off")
+	}
+}
+
 func TestChartLeavesAChosenStateAlone(t *testing.T) {
 	for state, want := range map[string]bool{"": true, "existing": false, "new": false} {
 		if got := strings.Contains(render(t, "--set=initialClusterState="+state), "SLUICE_PREFER_AUTO"); got != want {
@@ -199,6 +230,8 @@ func TestChartRefusesMistakenValues(t *testing.T) {
 		"settings.auto-compaction-mode=revision": "number of revisions",
 
 		"initialClusterState=new,auth.rootSecret=root": "would ignore",
+		"auth.rootSecret=root":                         "set tls.peerSecret",
+		"tls.clientSecret=client":                      "set tls.peerSecret",
 	} {
 		cmd := exec.CommandContext(t.Context(), "helm", "template", "chart", withImage, "--set", value)
 		cmd.Env = append(cmd.Environ(), noCluster...)

@@ -74,6 +74,10 @@ tls:
   clientCertAuth: true # Clients need a certificate from that Secret's CA. Fixed.
   peerSecret: "" # Use a CA that issues no client certificates. Fixed: renew the contents instead.
 
+# Whoever reaches the peer port needs no password, and not every cluster enforces a NetworkPolicy. So a new installation
+# with tls.clientSecret or auth.rootSecret also needs tls.peerSecret, unless you declare its network trusted.
+trustedNetwork: false
+
 # A new cluster has authentication before it serves a client; with an image up to 0.6.0, only once Helm returns.
 # A root in restored data keeps its password, which the Secret must match.
 # An upgrade enables authentication in an existing cluster, but nothing here disables it.
@@ -120,8 +124,14 @@ restore:
 podMonitor: {enabled: false, labels: {}}
 prometheusRule: {enabled: false, labels: {}}
 
-# Admits only this release's pods, and the NetworkPolicy peers that you list for the client and metrics ports.
-networkPolicy: {enabled: false, clients: [], metrics: []}
+networkPolicy:
+  # Admits only the members to the peer port, and leaves the other ports as they are. Argo CD and `helm template` cannot
+  # see a policy of your own, and this one would open the other ports to everybody: set false in that case.
+  protectPeers: true
+  # Closes the other ports too, except to this release's pods and to the NetworkPolicy peers in these two lists.
+  enabled: false
+  clients: []
+  metrics: []
 
 # For `helm template` only: a pod with a shell that mounts a member's volume beside that member, or any claim.
 maintenance:

@@ -48,6 +48,13 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{- if ne (len $nodes) (len (uniq $nodes)) }}yes{{ end }}
 {{- end }}
 
+{{/* Nonempty if the peers lack the protection that the clients have. A maintenance pod installs no cluster. */}}
+{{- define "sluice.protectsOnlyClients" }}
+{{- $v := .Values }}
+{{- $exempt := or $v.tls.peerSecret $v.trustedNetwork $v.maintenance.member $v.maintenance.claim }}
+{{- if and (or $v.tls.clientSecret $v.auth.rootSecret) (not $exempt) }}yes{{ end }}
+{{- end }}
+
 {{/* Refuses values that do not fit the objects in the namespace. */}}
 {{- define "sluice.validateChange" }}
 {{- $v := .Values }}
@@ -68,6 +75,8 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
   {{- fail (printf "%s is from another StatefulSet: create that again, then take it over or %s" $claim.metadata.name $move) }}
 {{- else if and (eq (toString $v.shareNodes) "false") (include "sluice.sharesNodes" .) }}
   {{- fail "members share a node, and might find none after a restart: move them apart, or set shareNodes" }}
+{{- else if and .Release.IsInstall (not $live) (not $claim) (include "sluice.protectsOnlyClients" .) }}
+  {{- fail "the peer port would bypass the clients' password or TLS: set tls.peerSecret, or trustedNetwork=true" }}
 {{- else if and $fixed (or $live $claim) }}
   {{- range $key, $new := include "sluice.fixed" . | fromYaml }}
     {{- if ne (get $fixed $key) $new }}

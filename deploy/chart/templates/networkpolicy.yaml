@@ -1,8 +1,12 @@
-{{- if .Values.networkPolicy.enabled }}
+{{- $policy := .Values.networkPolicy }}
+{{- if or $policy.enabled (ne (toString $policy.protectPeers) "false") }}
+{{- if not $policy.enabled }}
+# Whoever reaches the peer port controls the cluster, so only the members may.
+{{- end }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "sluice.name" . }}
+  name: {{ include "sluice.policyName" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
 spec:
@@ -11,14 +15,19 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - from: [{podSelector: {matchLabels: {{ include "sluice.selector" . }}}}]
+    {{- if $policy.enabled }}
     - from: [{podSelector: {matchLabels: {{ include "sluice.toolLabels" . }}}}]
       ports: [{port: 2379}]
-    {{- with .Values.networkPolicy.clients }}
+    {{- with $policy.clients }}
     - from: {{ toJson . }}
       ports: [{port: 2379}]
     {{- end }}
-    {{- with .Values.networkPolicy.metrics }}
+    {{- with $policy.metrics }}
     - from: {{ toJson . }}
       ports: [{port: 2381}]
+    {{- end }}
+    {{- else if not (include "sluice.hasOtherPolicy" .) }}
+    # Policies add up, so delete this rule if another policy limits the clients. The ranges are for sidecars.
+    - ports: [{port: 2379}, {port: 2381}, {port: 1, endPort: 2378}, {port: 2382, endPort: 65535}, {protocol: UDP}]
     {{- end }}
 {{- end }}
