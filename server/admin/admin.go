@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 
 	"sluice/runtime"
 	"sluice/runtime/settings"
+	"sluice/server/internal/browser"
 	"sluice/server/internal/caller"
 	"sluice/server/internal/privilege/hide"
 	"sluice/server/web/pipeline"
@@ -79,7 +79,7 @@ type Cluster struct {
 // Local serves the socket: whoever can open it may change everything.
 func Local(cfg Config) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if foreign(r) {
+		if browser.Foreign(r) {
 			refuse(w, http.StatusForbidden, errForeign)
 			return
 		}
@@ -90,7 +90,7 @@ func Local(cfg Config) http.Handler {
 // Remote serves the client URLs: root may change settings.
 func Remote(cfg Config) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if foreign(r) {
+		if browser.Foreign(r) {
 			refuse(w, http.StatusForbidden, errForeign)
 			return
 		}
@@ -123,19 +123,6 @@ var (
 	errNoToken       = errors.New("authentication is enabled: root's token, or name and password, is required " +
 		"(with --client-cert-auth, root's certificate also works)")
 )
-
-// foreign says whether a browser asks for a page that this server has not served.
-func foreign(r *http.Request) bool {
-	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-		return true
-	}
-	origin := r.Header.Get("Origin")
-	if origin == "" {
-		return false
-	}
-	u, err := url.Parse(origin)
-	return err != nil || u.Host == "" || u.Host != r.Host
-}
 
 func (cfg Config) root(r *http.Request) error {
 	if name, password, ok := r.BasicAuth(); ok {

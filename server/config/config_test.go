@@ -254,7 +254,7 @@ trace-span-queue: 9
 	if c.Name != "n1" || c.DataDir != "/data" || c.Heartbeat != 500*time.Millisecond || c.Election != 5*time.Second ||
 		c.AutoCompactionRetention != 5*time.Minute || c.ClientTLS.CertFile != "c" || !c.SocketReusePort ||
 		c.InitialCluster != "n1=http://localhost:2380" || c.Mailboxes.Watch != 7 || c.Mailboxes.PeerControl != 8 ||
-		c.DiskStallMax != 2*time.Second || c.SnapshotKeep != time.Second || !c.HealthNeedsLeader || !c.LearnerServesReads || c.CORS[0] != "*" ||
+		c.DiskStallMax != 2*time.Second || c.SnapshotKeep != time.Second || !c.HealthNeedsLeader || !c.LearnerServesReads || len(c.CORS) != 0 ||
 		!c.EnableTracing || c.Trace.Slow != 20*time.Millisecond || c.Trace.Headers["a"] != "b" || c.Trace.RingBytes != 4096 ||
 		c.Trace.SpanQueue != 9 || c.Trace.TLS ||
 		c.AdvertiseClientURLs.String() != DefaultListenClientURLs || !c.FeatureGates.Enabled(GateLeaseCheckpoint) ||

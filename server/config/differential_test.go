@@ -186,6 +186,9 @@ func differences(c *Config, etcd map[string]string) (list []string) {
 		if name == "initial-cluster" && etcd[name] == "" && !c.explicitCluster {
 			continue // discovery replaces the default later
 		}
+		if name == "cors" && !c.given(name) && etcd[name] == `["*"]` {
+			continue // Sluice's default allows no origin
+		}
 		if got, want := inEtcdSpelling(c, s), effectiveInEtcd(name, etcd); got != want {
 			list = append(list, fmt.Sprintf("%s is %q, in etcd %q", name, got, want))
 		}

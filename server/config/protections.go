@@ -16,7 +16,7 @@ import (
 var protections = map[string][]string{
 	"cert-file": {"auto-tls"}, "auto-tls": {"cert-file"},
 	"client-cert-auth": {"trusted-ca-file"}, "trusted-ca-file": nil,
-	"client-crl-file": nil, "client-cert-allowed-hostname": nil, "cors": nil, "host-whitelist": nil,
+	"client-crl-file": nil, "client-cert-allowed-hostname": nil, "host-whitelist": nil,
 
 	"peer-cert-file": {"peer-auto-tls"}, "peer-auto-tls": {"peer-cert-file"},
 	"peer-client-cert-auth": {"peer-trusted-ca-file"}, "peer-trusted-ca-file": nil,
@@ -102,7 +102,7 @@ func isProtective(name, value string) bool {
 		return value == "false"
 	case "archive-recipient":
 		return value != "" && value != "none"
-	case "cors", "host-whitelist":
+	case "host-whitelist":
 		return value != "" && value != "*"
 	}
 	return value != "" && value != "false"

@@ -10,7 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/calls"
+	"sluice/internal/text"
 	"sluice/runtime/address"
+	"sluice/server/internal/browser"
 	"sluice/server/internal/unserved"
 )
 
@@ -21,7 +23,7 @@ const adminPath = "/admin/"
 func (w *Web) hosts(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil && !w.hostAllowed(r.Host) {
-			w.cfg.Logger.Warn("rejecting HTTP request to prevent DNS rebinding attacks", zap.String("host", r.Host))
+			w.cfg.Logger.Warn("rejecting HTTP request to prevent DNS rebinding attacks", zap.String("host", text.Clip(r.Host)))
 			unserved.Explain(r.Context(), calls.Host)
 			http.Error(rw, fmt.Sprintf("the host %q is not among those of --host-whitelist", r.Host),
 				http.StatusMisdirectedRequest)
@@ -31,7 +33,32 @@ func (w *Web) hosts(next http.Handler) http.Handler {
 	})
 }
 
-// origins applies the rules for foreign pages (CORS).
+// names refuses a browser that has reached the member under an unknown DNS name, which may be a foreign page's own.
+// With authentication, such a page lacks credentials.
+func (w *Web) names(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if !isProbe(r.URL.Path) && browser.Rebindable(r) && !w.knowsName(r.Host) && !w.cfg.Member.AuthEnabled() {
+			refusePage(rw, r, "a browser may not use this host name without TLS or authentication", "http://"+r.Host)
+			return
+		}
+		next.ServeHTTP(rw, r)
+	})
+}
+
+// knowsName reports whether the operator has named a host. One that is missing from --host-whitelist never gets here.
+func (w *Web) knowsName(host string) bool {
+	return !slices.Contains(w.cfg.HostWhitelist, "*") || hostListed(w.cfg.AdvertisedHosts, host) ||
+		slices.Contains(w.cfg.CORS, "*") || originListed(w.cfg.CORS, "http://"+host)
+}
+
+// isProbe reports whether path is for monitoring services, many of which call themselves browsers.
+func isProbe(path string) bool {
+	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	return slices.Contains([]string{"health", "livez", "readyz", "metrics", "version"}, first)
+}
+
+// origins refuses the pages of other origins unless --cors lists them. Withholding the CORS headers would not be
+// enough: a browser sends a simple POST or opens a websocket without asking.
 func (w *Web) origins(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, adminPath) { // no page of another origin has business there
@@ -43,6 +70,9 @@ func (w *Web) origins(next http.Handler) http.Handler {
 			allowOrigin(rw.Header(), "*")
 		case originListed(w.cfg.CORS, origin):
 			allowOrigin(rw.Header(), origin)
+		case origin != "" && browser.Foreign(r):
+			refusePage(rw, r, "requests from the pages of other origins are refused", origin)
+			return
 		}
 		if r.Method == http.MethodOptions {
 			rw.WriteHeader(http.StatusOK)
@@ -52,25 +82,33 @@ func (w *Web) origins(next http.Handler) http.Handler {
 	})
 }
 
+func refusePage(rw http.ResponseWriter, r *http.Request, reason, origin string) {
+	unserved.Explain(r.Context(), calls.Host)
+	http.Error(rw, fmt.Sprintf("%s; to allow it, list %q in --cors", reason, browser.ListedForm(origin)),
+		http.StatusForbidden)
+}
+
 func allowOrigin(h http.Header, origin string) {
 	h.Add("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE")
 	h.Add("Access-Control-Allow-Origin", origin)
 	h.Add("Access-Control-Allow-Headers", "accept, content-type, authorization")
 }
 
-// hostAllowed compares the host without its port.
 func (w *Web) hostAllowed(host string) bool {
-	if slices.Contains(w.cfg.HostWhitelist, "*") {
-		return true
-	}
+	return slices.Contains(w.cfg.HostWhitelist, "*") || hostListed(w.cfg.HostWhitelist, host)
+}
+
+// hostListed compares the host without its port.
+func hostListed(list []string, host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
 	host = address.Host(host)
-	return slices.ContainsFunc(w.cfg.HostWhitelist, func(allowed string) bool { return address.Host(allowed) == host })
+	return slices.ContainsFunc(list, func(allowed string) bool { return address.Host(allowed) == host })
 }
 
 func originListed(allowed []string, origin string) bool {
+	origin = browser.ListedForm(origin)
 	return slices.ContainsFunc(allowed, func(a string) bool { return address.SameURL(a, origin) })
 }
 

@@ -65,7 +65,7 @@ func (w *Web) vars(rw http.ResponseWriter, r *http.Request) {
 		name  string
 		value any
 	}{
-		{"cmdline", hide.Args(r.Context(), redact.Args(os.Args))},
+		{"cmdline", hide.Args(redact.Args(os.Args))},
 		{"file_descriptor_limit", limit.Cur}, {"memstats", memory},
 		{"raft.status", w.cfg.Member.RaftStatus()},
 	} {

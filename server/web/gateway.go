@@ -33,8 +33,7 @@ type GatewayConfig struct {
 	Logger *zap.Logger
 	// BodyBytesMax bounds each JSON message: a body that is one, one of a stream's body, one of a websocket.
 	BodyBytesMax int64
-	TxnOpsMax    int      // --max-txn-ops, at which decoding stops; 0 leaves the check to the member
-	CORS         []string // origins that may open a websocket; "*" is all
+	TxnOpsMax    int // --max-txn-ops, at which decoding stops; 0 leaves the check to the member
 	// AuthEnabled reports whether gRPC takes a client certificate's common name for the user. The gateway cannot, so it
 	// then refuses certificates that have one.
 	AuthEnabled func() bool

@@ -128,7 +128,7 @@ func serveGateway(t *testing.T, h2 bool, change func(*GatewayConfig)) *httptest.
 		t.Fatal(err)
 	}
 	cfg := GatewayConfig{
-		Conn: conn, Logger: zap.NewNop(), BodyBytesMax: 1 << 20, CORS: []string{"*"},
+		Conn: conn, Logger: zap.NewNop(), BodyBytesMax: 1 << 20,
 		AuthEnabled: func() bool { return false },
 	}
 	if change != nil {
@@ -463,23 +463,6 @@ func TestWebsocket(t *testing.T) {
 	exchange(t, unary, `{"key":"YQ=="}`, `{"header":{"revision":"7"},"kvs":[{"key":"YQ==","value":"QmVhcmVyIHRvaw=="}]}`)
 	cookie := dialWebsocket(t, s, "/v3/kv/range", http.Header{"Cookie": {"token=tok"}})
 	exchange(t, cookie, `{"key":"YQ=="}`, `{"header":{"revision":"7"},"kvs":[{"key":"YQ==","value":"QmVhcmVyIHRvaw=="}]}`)
-}
-
-func TestWebsocketOrigin(t *testing.T) {
-	s := serveGateway(t, false, func(c *GatewayConfig) { c.CORS = []string{"http://a.com:80"} })
-	target := "ws" + strings.TrimPrefix(s.URL, "http") + pathWatch
-	for origin, ok := range map[string]bool{"http://a.com:80": true, "http://b.com:80": false, s.URL: true} {
-		conn, resp, err := websocket.DefaultDialer.DialContext(t.Context(), target, http.Header{"Origin": {origin}})
-		if (err == nil) != ok {
-			t.Errorf("origin %s: %v", origin, err)
-		}
-		if conn != nil {
-			conn.Close()
-		}
-		if resp != nil {
-			resp.Body.Close()
-		}
-	}
 }
 
 // net/http panics on the connection's next request if a full-duplex handler has left part of the body unread.

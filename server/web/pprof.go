@@ -57,8 +57,8 @@ func profileIndex(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, page+"</ul>\n")
 }
 
-func commandLine(w http.ResponseWriter, r *http.Request) {
-	_, _ = io.WriteString(w, strings.Join(hide.Args(r.Context(), redact.Args(os.Args)), "\x00"))
+func commandLine(w http.ResponseWriter, _ *http.Request) {
+	_, _ = io.WriteString(w, strings.Join(hide.Args(redact.Args(os.Args)), "\x00"))
 }
 
 // recording serves a CPU profile or an execution trace. A missing or invalid duration selects the default.

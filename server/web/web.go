@@ -21,6 +21,7 @@ type Member interface {
 	// Stalled says why probes should fail although the member leads or follows: its disk does not answer.
 	Stalled() error
 	Learner() bool
+	AuthEnabled() bool
 	// Alarms are the names of the raised alarms, such as "NOSPACE", one for each member that raised it.
 	Alarms() []string
 	// Read reads one key, after a barrier unless serializable. An error's text is what clients are shown.
@@ -65,6 +66,8 @@ type Config struct {
 	Pprof          bool
 	CORS           []string // origins; "*" is all
 	HostWhitelist  []string // hosts of plain HTTP; "*" is all
+	// AdvertisedHosts are the hosts of the advertised URLs, under which browsers may always reach the member.
+	AdvertisedHosts []string
 	// LearnerServesReads says that this member is of use to clients as a learner too, and then ready.
 	LearnerServesReads bool
 	// LowSpace describes the volume that is down to its reserve, if there is one. It may be nil.
@@ -100,7 +103,7 @@ func (w *Web) Client() http.Handler {
 	if w.cfg.Admin != nil {
 		mux.Handle(adminPath, w.cfg.Admin)
 	}
-	return w.hosts(beside(w.cfg.Pipeline, w.origins(betaPath(mux))))
+	return w.hosts(w.names(beside(w.cfg.Pipeline, w.origins(betaPath(mux)))))
 }
 
 // Metrics is the handler of the metrics URLs: metrics and probes, without the access rules of browsers, and the
@@ -111,7 +114,7 @@ func (w *Web) Metrics() http.Handler {
 	if w.cfg.Pipeline == nil {
 		return mux
 	}
-	return beside(w.hosts(w.cfg.Pipeline), mux)
+	return beside(w.hosts(w.names(w.cfg.Pipeline)), mux)
 }
 
 // beside serves the paths of the pipeline by own, if there is one, and all others by next: so the pipeline is outside

@@ -25,14 +25,16 @@ type fakeMember struct {
 	mu      sync.Mutex // guards all: tests and handlers
 	leader  uint64
 	learner bool
+	auth    bool
 	alarms  []string
 	read    func(ctx context.Context, serializable bool) error
 	cluster string
 }
 
-func (f *fakeMember) Leader() uint64 { f.mu.Lock(); defer f.mu.Unlock(); return f.leader }
-func (f *fakeMember) Stalled() error { return nil }
-func (f *fakeMember) Learner() bool  { f.mu.Lock(); defer f.mu.Unlock(); return f.learner }
+func (f *fakeMember) Leader() uint64    { f.mu.Lock(); defer f.mu.Unlock(); return f.leader }
+func (f *fakeMember) AuthEnabled() bool { return f.auth }
+func (f *fakeMember) Stalled() error    { return nil }
+func (f *fakeMember) Learner() bool     { f.mu.Lock(); defer f.mu.Unlock(); return f.learner }
 func (f *fakeMember) Alarms() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -281,7 +283,7 @@ func TestForeignPages(t *testing.T) {
 		w.Header().Get("Access-Control-Allow-Origin") != "http://a.com:80" {
 		t.Errorf("listed origin: %d %v", w.Code, w.Header())
 	}
-	if w = get(one, http.MethodGet, "/health", "Origin", "http://b.com:80"); w.Code != 200 ||
+	if w = get(one, http.MethodGet, "/health", "Origin", "http://b.com:80"); w.Code != 403 ||
 		w.Header().Get("Access-Control-Allow-Origin") != "" {
 		t.Errorf("other origin: %d %v", w.Code, w.Header())
 	}

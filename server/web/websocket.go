@@ -7,21 +7,17 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/gorilla/websocket"
 	"go.uber.org/zap"
-
-	"sluice/internal/calls"
-	"sluice/server/internal/unserved"
 )
 
 // serveWebsocket runs one gateway call over a websocket: each text message in is one JSON request of the
 // body, each line of the answer one text message out.
 func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
-	upgrader := websocket.Upgrader{CheckOrigin: g.originAllowed}
+	upgrader := websocket.Upgrader{CheckOrigin: func(*http.Request) bool { return true }} // see Web.origins
 	var header http.Header
 	token, bearer := strings.CutPrefix(r.Header.Get("Sec-WebSocket-Protocol"), "Bearer")
 	if bearer { // a browser must be told which of its protocols was chosen
@@ -32,9 +28,6 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 	// The handshake's SHA-1 only shows that the server knows the protocol.
 	fips140.WithoutEnforcement(func() { conn, err = upgrader.Upgrade(w, r, header) })
 	if err != nil {
-		if !g.originAllowed(r) {
-			unserved.Explain(r.Context(), calls.Host)
-		}
 		g.cfg.Logger.Debug("websocket upgrade failed", zap.Error(err)) // the upgrader has answered
 		return
 	}
@@ -92,16 +85,6 @@ func copyMessages(body *io.PipeWriter, conn *websocket.Conn, single bool) error 
 			body.Close()
 		}
 	}
-}
-
-// originAllowed lets pages of this host and those of --cors in; programs send no Origin.
-func (g *gateway) originAllowed(r *http.Request) bool {
-	origin := r.Header.Get("Origin")
-	if origin == "" || slices.Contains(g.cfg.CORS, "*") || originListed(g.cfg.CORS, origin) {
-		return true
-	}
-	u, err := url.Parse(origin)
-	return err == nil && strings.EqualFold(u.Host, r.Host)
 }
 
 // messageWriter is the answer of a call over a websocket.

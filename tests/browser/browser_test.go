@@ -58,7 +58,7 @@ type tab struct {
 }
 
 // open starts a browser of its own on a page.
-func open(t *testing.T, address string) *tab {
+func open(t *testing.T, address string, extra ...chromedp.ExecAllocatorOption) *tab {
 	t.Helper()
 	path, err := browser()
 	if err != nil {
@@ -73,7 +73,7 @@ func open(t *testing.T, address string) *tab {
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("disable-sync", true), chromedp.Flag("disable-dev-shm-usage", true),
 		chromedp.WindowSize(1440, 1000))
-	ctx, cancel := chromedp.NewExecAllocator(t.Context(), options...)
+	ctx, cancel := chromedp.NewExecAllocator(t.Context(), append(options, extra...)...)
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	t.Cleanup(cancel)

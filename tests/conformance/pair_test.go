@@ -39,6 +39,7 @@ type party struct {
 // pairUp starts both with the same flags.
 func pairUp(t *testing.T, flags ...string) *pair {
 	t.Helper()
+	flags = append([]string{"--cors=*"}, flags...) // etcd's default
 	p := &pair{&party{Daemon: etcd(t, flags...)}, &party{Daemon: sluice(t, flags...)}}
 	var wg sync.WaitGroup
 	var errs [2]error

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/text"
+	"sluice/server/internal/browser"
 	"sluice/server/internal/drain"
 	"sluice/server/rpc"
 )
@@ -67,7 +68,7 @@ func (d *Daemon) AcceptPeers() {
 	for _, s := range d.peers {
 		if s.server == nil {
 			d.log.Info("serving peer traffic", zap.String("address", s.listener.Addr().String()))
-			d.serveHTTP(s, handler)
+			d.serveHTTP(s, browser.Refuse(handler))
 		}
 	}
 }

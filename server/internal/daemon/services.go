@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	goruntime "runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -112,6 +113,9 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipelinePage(),
 		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace, ServedElsewhere: d.servedElsewhere,
 	}
+	for _, u := range slices.Concat(c.AdvertiseClientURLs, c.AdvertisePeerURLs) {
+		pages.AdvertisedHosts = append(pages.AdvertisedHosts, u.Hostname())
+	}
 	if pages.Pprof {
 		d.log.Info("pprof is enabled", zap.String("path", "/debug/pprof"))
 	}
@@ -121,7 +125,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		}
 		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
 			Conn: d.audit.GatewayConn(unserved.GatewayConn(d.local)), Logger: d.log,
-			BodyBytesMax: jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes, CORS: c.CORS,
+			BodyBytesMax:   jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes,
 			AuthEnabled:    func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
 			TxnOpsMax:      int(c.TxnOpsMax),
 			StreamBytesMax: d.memory.ResponseBytes / 2, // joining a line's parts copies it

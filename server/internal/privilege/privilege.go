@@ -62,9 +62,7 @@ func (r Roles) HTTP(next http.Handler) http.Handler {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
-		// The command line is open to anyone, and so to the monitor.
-		commandLine := request.URL.Path == "/debug/vars" || request.URL.Path == "/debug/pprof/cmdline"
-		a := &access{roles: r.forRoute(request), hidesKeys: r.Monitor != "" && commandLine}
+		a := &access{roles: r.forRoute(request)}
 		ctx := context.WithValue(hide.With(request.Context(), &a.hidesKeys), accessKey{}, a)
 		next.ServeHTTP(w, request.WithContext(ctx))
 	})

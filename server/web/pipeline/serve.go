@@ -7,11 +7,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 
 	"sluice/internal/httpmethod"
+	"sluice/server/internal/browser"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/runbooks"
 )
@@ -91,7 +91,7 @@ func (p *Pipeline) Handler() http.Handler {
 
 // servePage needs no token: there are no figures in it.
 func (p *Pipeline) servePage(w http.ResponseWriter, r *http.Request) {
-	if origin := r.Header.Get("Origin"); origin != "" && !sameOrigin(origin, r.Host) {
+	if r.Header.Get("Origin") != "" && browser.Foreign(r) { // a link from elsewhere has no Origin
 		refuseForeign(w)
 		return
 	}
@@ -102,7 +102,7 @@ func (p *Pipeline) servePage(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
-	if foreign(r) {
+	if browser.Foreign(r) {
 		refuseForeign(w)
 		return
 	}
@@ -119,23 +119,6 @@ func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
 
 func refuseForeign(w http.ResponseWriter) {
 	http.Error(w, "cross-origin requests are not allowed", http.StatusForbidden)
-}
-
-// foreign says whether a page of another origin asks. Browsers say so, and scripts say nothing.
-func foreign(r *http.Request) bool {
-	switch r.Header.Get("Sec-Fetch-Site") {
-	case "", "same-origin", "none":
-	default:
-		return true
-	}
-	origin := r.Header.Get("Origin")
-	return origin != "" && !sameOrigin(origin, r.Host)
-}
-
-// sameOrigin compares hosts and ports: who serves this listener cannot know under which scheme a proxy shows it.
-func sameOrigin(origin, host string) bool {
-	u, err := url.Parse(origin)
-	return err == nil && u.Host != "" && strings.EqualFold(u.Host, host)
 }
 
 func writeJSON(w http.ResponseWriter, v any) {

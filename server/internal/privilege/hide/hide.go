@@ -47,17 +47,16 @@ func Settings(ctx context.Context, values []settings.Value) []settings.Value {
 	return values
 }
 
-// Args does the same for a command line.
-func Args(ctx context.Context, args []string) []string {
-	if !Keys(ctx) {
-		return args
-	}
+// Args removes key names, user names and the cluster's token from a command line, which anyone may read.
+func Args(args []string) []string {
 	shown := slices.Clone(args)
 	for i, arg := range args {
-		if before, _, found := strings.Cut(arg, rulesSetting+"="); found { // also within --tune
-			shown[i] = before + rulesSetting + "=" + hidden
-		} else if i > 0 && strings.HasSuffix(args[i-1], "-"+rulesSetting) {
-			shown[i] = hidden
+		for _, name := range []string{rulesSetting, "initial-cluster-token"} {
+			if before, _, found := strings.Cut(arg, name+"="); found { // also within --tune
+				shown[i] = before + name + "=" + hidden
+			} else if i > 0 && strings.HasSuffix(args[i-1], "-"+name) {
+				shown[i] = hidden
+			}
 		}
 	}
 	return shown
