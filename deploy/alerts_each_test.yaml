@@ -207,6 +207,14 @@ tests:
       - expr: &CredentialReloadFailing count(ALERTS{alertname="SluiceCredentialReloadFailing", alertstate="firing"})
         eval_time: 10m
       - {expr: *CredentialReloadFailing, eval_time: 20m, exp_samples: [{value: 1}]}
+  - name: SluiceClientsLockedOut
+    interval: 1m
+    input_series:
+      - {series: 'sluice_condition{instance="a", kind="lockout"}', values: 0x10 1x10}
+    promql_expr_test:
+      - expr: &ClientsLockedOut count(ALERTS{alertname="SluiceClientsLockedOut", alertstate="firing"})
+        eval_time: 10m
+      - {expr: *ClientsLockedOut, eval_time: 20m, exp_samples: [{value: 1}]}
   - name: SluiceBlind
     interval: 1m
     input_series:

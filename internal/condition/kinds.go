@@ -28,6 +28,7 @@ const (
 	Scrub           Kind = "scrub"
 	Defrag          Kind = "defrag"
 	Credential      Kind = "credential"
+	Lockout         Kind = "lockout"
 	Setting         Kind = "setting"
 	SettingsDiffer  Kind = "settings-differ"
 	Rejecting       Kind = "rejecting"
@@ -183,9 +184,12 @@ var table = []Spec{
 	},
 	{
 		Kind: Credential, Runbook: "a-certificate-expires-or-does-not-load",
-		Alerts: "SluiceCredentialExpiring SluiceCredentialReloadFailing",
-		Meaning: "A certificate or key file does not load, locks out new clients, " +
-			"or has under 14 days and under a fifth of its lifetime left.",
+		Alerts:  "SluiceCredentialExpiring SluiceCredentialReloadFailing",
+		Meaning: "A certificate or key file does not load, or has under 14 days and under a fifth of its lifetime left.",
+	},
+	{
+		Kind: Lockout, Runbook: "new-clients-cannot-connect", Alerts: "SluiceClientsLockedOut",
+		Meaning: "Certificates keep some clients from connecting, or clients have stayed connected through a CA rotation.",
 	},
 	{
 		Kind: Setting, Runbook: "a-setting-is-ignored", Alerts: "SluiceSettingIgnored",

@@ -11,6 +11,7 @@ import (
 
 	"sluice/server/h2"
 	"sluice/server/internal/audit"
+	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/stages/courtesy"
 	"sluice/tracing"
@@ -79,7 +80,7 @@ type Config struct {
 	// ConnState is the http.Server.ConnState of the client URLs. It may be nil.
 	ConnState func(net.Conn, http.ConnState)
 	// Handshake is told the result of each TLS handshake on the client URLs, unless it resumes a session. It may be nil.
-	Handshake func(error)
+	Handshake func(*clientconn.Conn, error)
 	// RecheckWatches is --auth-recheck-watches: a watch ends when its user loses the permission to read its keys.
 	RecheckWatches bool
 	// BackupRole may take snapshots, and MaintenanceRole may compact, defragment, hash and disarm alarms.

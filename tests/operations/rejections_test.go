@@ -222,7 +222,7 @@ func TestOnlyAReloadThatLocksOutClientsIsAFinding(t *testing.T) {
 			t.Fatalf("the client has connected, want %s", reason)
 		}
 		awaitReasons(t, d, counted)
-		got := findingsOfKinds(clusterStatus(t, d), condition.Credential)
+		got := findingsOfKinds(clusterStatus(t, d), condition.Lockout)
 		if !strings.Contains(got, finding) || finding == "" && got != "" {
 			t.Fatalf("the findings are %q, want %q", got, finding)
 		}
@@ -239,11 +239,10 @@ func TestOnlyAReloadThatLocksOutClientsIsAFinding(t *testing.T) {
 	install(renewedCA, ca.Issue(t, "member"))
 	connect(strangers, ca, calls.BadCertificate, "")
 	connect(ca, ca, calls.BadCertificate, "/trusted-ca. Last error: client certificate not accepted")
-	connect(renewedCA, ca, "", "")
-	connect(ca, ca, calls.BadCertificate, "") // that CA was removed on purpose
+	connect(renewedCA, ca, "", "Some clients cannot connect")
 
-	install(renewedCA, strangers.Issue(t, "member"))
-	connect(renewedCA, ca, calls.DistrustedMember, "/cert. Last error: client does not accept")
-	install(renewedCA, ca.Issue(t, "member"))
-	connect(renewedCA, ca, "", "")
+	install(ca, strangers.Issue(t, "member"))
+	connect(ca, ca, calls.DistrustedMember, "/cert. Last error: client does not accept")
+	install(ca, ca.Issue(t, "member"))
+	connect(ca, ca, "", "")
 }

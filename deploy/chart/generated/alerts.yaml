@@ -197,6 +197,14 @@ groups:
           summary: "{{ $labels.instance }} cannot load {{ $labels.file }}."
           description: The last good version stays in force, but a restart may fail. The log gives the cause.
           runbook: docs/runbooks.md#a-certificate-expires-or-does-not-load
+      - alert: SluiceClientsLockedOut
+        expr: sluice_condition{kind="lockout"} > 0
+        for: 5m
+        labels: {severity: critical, finding: lockout}
+        annotations:
+          summary: "Clients cannot connect to {{ $labels.instance }}, or may be unable to reconnect."
+          description: Their certificates or CA files do not match the member's. sluice status gives the details.
+          runbook: docs/runbooks.md#new-clients-cannot-connect
       - alert: SluiceBlind
         expr: >-
           rate(sluice_log_dropped_total[5m]) + rate(sluice_trace_spans_dropped_total[5m]) > 0

@@ -10,6 +10,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/server/config"
+	"sluice/server/internal/clientconn"
 	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/daemon/lockout"
 	"sluice/server/internal/findings"
@@ -35,6 +36,7 @@ func (d *Daemon) reportConditions() {
 	set.Probe("volume", func() []condition.Condition { return findings.LowVolume(errorText(d.member.LowSpace())) })
 	set.Probe("peer-url", d.checkPeerURL)
 	set.Probe("credentials", func() []condition.Condition { return findings.Credentials(d.credentialStates()) })
+	set.Probe("open-peer-url", d.checkOpenPeerURL)
 	set.Probe("clock", d.checkClock)
 	set.Probe("telemetry", d.checkTelemetry)
 	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
@@ -43,7 +45,7 @@ func (d *Daemon) reportConditions() {
 }
 
 // watchClientFiles reports a reload that locks out clients. It returns the function that observes their handshakes.
-func (d *Daemon) watchClientFiles() (handshake func(error), err error) {
+func (d *Daemon) watchClientFiles() (handshake func(*clientconn.Conn, error), err error) {
 	files := d.cfg.ClientTLS
 	if files.Empty() {
 		return nil, nil
@@ -60,6 +62,7 @@ func (d *Daemon) watchClientFiles() (handshake func(error), err error) {
 	}
 	check := lockout.New(lockout.Config{
 		CertFile: files.CertFile, CAFile: files.TrustedCAFile, Hosts: hosts, InForce: inForce,
+		Registry: d.metrics.Registry(),
 	})
 	d.conditions.Probe("lockout", check.Conditions)
 	return check.Handshake, nil

@@ -48,7 +48,7 @@ func startWithEveryMetric(t *testing.T, flags ...string) *Daemon {
 	parsed := config.Parse(config.Input{
 		Args: append([]string{
 			"sluice", "--data-dir=" + t.TempDir(), "--unsafe-no-fsync", "--listen-peer-urls=https://127.0.0.1:0",
-			"--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0",
+			"--listen-client-urls=https://127.0.0.1:0", "--advertise-client-urls=https://127.0.0.1:0", "--auto-tls",
 			"--initial-advertise-peer-urls=https://127.0.0.1:0", "--name=m1", "--peer-auto-tls",
 			"--auto-defrag", "--auto-repair", "--backup-dir=" + t.TempDir(), "--admission-shares=prefix=a:keys-max=9",
 		}, flags...),

@@ -155,7 +155,6 @@ func peerClientTLS(c *config.Config, files *tlsconfig.Set, self bool) (*tlsconfi
 	if err != nil {
 		return nil, err
 	}
-	o.CRLFile = "" // applies only to the listener
 	if t.ClientCertFile != "" {
 		o.CertFile, o.KeyFile = t.ClientCertFile, t.ClientKeyFile
 	}

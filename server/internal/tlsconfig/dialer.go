@@ -19,8 +19,11 @@ type Dialer struct {
 
 	// Fixed.
 	base *tls.Config
-	pair *credential[keyPair] // nil without a client certificate
-	cas  *credential[bundle]  // nil for the system CAs
+	pair *credential[keyPair]     // nil without a client certificate
+	cas  *credential[bundle]      // nil for the system CAs
+	list *credential[revocations] // nil without a CRL file
+
+	sessions *sessions
 
 	mu         sync.Mutex // guards the rest; callers of Config read and write
 	config     *tls.Config
@@ -40,7 +43,8 @@ func (s *Set) AnonymousDialer(o Options, skipVerify bool) (*Dialer, error) {
 }
 
 func (s *Set) dialer(o Options, skipVerify, anonymous bool) (_ *Dialer, err error) {
-	d := &Dialer{base: s.baseConfig(o)}
+	d := &Dialer{sessions: &s.sessions}
+	d.base, d.list = s.baseConfig(o)
 	d.base.InsecureSkipVerify = skipVerify
 	if o.CertFile != "" || o.KeyFile != "" {
 		if d.pair, err = s.keyPair(o.CertFile, o.KeyFile, anonymous); err != nil {
@@ -79,6 +83,12 @@ func (d *Dialer) Config() *tls.Config {
 		}
 	}
 	return d.config
+}
+
+// CloseWhenRevoked changes cfg, which must be conn's own copy of Config, so that conn is closed if the server's
+// certificate is revoked later.
+func (d *Dialer) CloseWhenRevoked(conn net.Conn, cfg *tls.Config) {
+	d.sessions.closeWhenRevoked(conn, cfg, d.list)
 }
 
 // DialContext opens a TLS connection.

@@ -38,6 +38,8 @@ type followed interface {
 type Set struct {
 	Logger *zap.Logger // nil discards; set before first use
 
+	sessions sessions
+
 	mu       sync.Mutex // guards the rest: startup adds, the poller and scrapes read
 	byName   map[string]followed
 	all      []followed
@@ -214,4 +216,5 @@ func (s *Set) poll(now time.Time) {
 	for _, c := range all {
 		c.poll()
 	}
+	s.sessions.closeRevoked(s.logger())
 }

@@ -1,7 +1,7 @@
 // Package tlsconfig builds TLS configurations from certificate files, revocation lists and allow lists.
 //
 // The files are followed while the process runs: see Set. A file that is missing or invalid leaves its last good
-// version in force. Established connections are not affected by a change.
+// version in force. A change affects established connections only if it revokes their certificate.
 package tlsconfig
 
 import (
@@ -46,25 +46,30 @@ func (s *Set) Server(o Options) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg := s.baseConfig(o)
+	cfg, list := s.baseConfig(o)
 	cfg.NextProtos = []string{"h2", "http/1.1"}
 	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair.current().Certificate, nil }
 	if o.TrustedCAFile != "" || o.ClientCertAuth {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	if o.TrustedCAFile == "" {
+	var cas *credential[bundle]
+	if o.TrustedCAFile != "" {
+		if cas, err = s.bundle(o.TrustedCAFile); err != nil {
+			return nil, err
+		}
+		// Verification stays with crypto/tls. It records the chains from which user names are taken, and does not
+		// resume a session whose CA has left ClientCAs.
+		cfg.ClientCAs = cas.current().pool
+	}
+	if cas == nil && list == nil {
 		return cfg, nil
 	}
-	cas, err := s.bundle(o.TrustedCAFile)
-	if err != nil {
-		return nil, err
-	}
-	// Verification stays with crypto/tls. It records the chains from which user names are taken, and does not resume
-	// a session whose CA has left ClientCAs.
-	cfg.ClientCAs = cas.current().pool
-	cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		current := cfg.Clone()
-		current.ClientCAs = cas.current().pool
+		if cas != nil {
+			current.ClientCAs = cas.current().pool
+		}
+		s.sessions.closeWhenRevoked(hello.Conn, current, list)
 		return current, nil
 	}
 	return cfg, nil
@@ -102,8 +107,8 @@ func Client(o Options, skipVerify bool) (*tls.Config, error) {
 }
 
 // baseConfig returns the settings common to both directions. It checks the remote certificate against the allow lists
-// and then the CRL, for resumed sessions too.
-func (s *Set) baseConfig(o Options) *tls.Config {
+// and then the CRL, for resumed sessions too. The list is nil without a CRL file.
+func (s *Set) baseConfig(o Options) (*tls.Config, *credential[revocations]) {
 	cfg := &tls.Config{
 		MinVersion:   max(o.MinVersion, tls.VersionTLS12),
 		MaxVersion:   o.MaxVersion,
@@ -123,7 +128,7 @@ func (s *Set) baseConfig(o Options) *tls.Config {
 		}
 		return err
 	}
-	return cfg
+	return cfg, list
 }
 
 // checkAllowed checks the remote certificate against the allow lists.

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"sluice/internal/text"
 )
 
 var errNoKeyPair = errors.New("KeyFile and CertFile are not presented")
@@ -102,7 +104,7 @@ type Rejected func(c net.Conn, st tls.ConnectionState, err error)
 func LogRejected(log *zap.Logger, endpoint string) Rejected {
 	return func(c net.Conn, st tls.ConnectionState, err error) {
 		fields := []zap.Field{
-			zap.String("remote-addr", c.RemoteAddr().String()), zap.String("server-name", st.ServerName),
+			zap.String("remote-addr", c.RemoteAddr().String()), zap.String("server-name", text.Clip(st.ServerName)),
 		}
 		if len(st.PeerCertificates) > 0 {
 			cert := st.PeerCertificates[0]

@@ -94,7 +94,7 @@ func (s *Server) dispatchTLS(ctx context.Context, b *backends, e *Endpoint, c *c
 	err := secure.HandshakeContext(ctx)
 	st := secure.ConnectionState()
 	if s.cfg.Handshake != nil && !st.DidResume {
-		s.cfg.Handshake(err)
+		s.cfg.Handshake(c, err)
 	}
 	if err != nil {
 		if reason := unserved.HandshakeReason(err); reason != "" {

@@ -43,7 +43,7 @@ type Config struct {
 	// Tracer counts the other attempts that reach no handler. It may be nil.
 	Tracer *tracing.Tracer
 	// Handshake is told the result of each TLS handshake, unless it resumes a session. It may be nil.
-	Handshake func(error)
+	Handshake func(*clientconn.Conn, error)
 
 	Native   bool               // serve HTTP/2 with package h2 instead of grpc-go
 	Settled  []string           // see h2.Config

@@ -247,6 +247,9 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	if cfg.ServerName == "" {
 		cfg.ServerName = serverName(address)
 	}
+	if c.cfg.TLSSource != nil {
+		c.cfg.TLSSource.CloseWhenRevoked(conn, cfg)
+	}
 	secure := tls.Client(conn, cfg)
 	limited, cancel := context.WithTimeout(ctx, handshakeMax)
 	defer cancel()

@@ -2,6 +2,7 @@ package dial
 
 import (
 	"crypto/tls"
+	"net"
 	"net/http"
 	"sync"
 )
@@ -10,6 +11,8 @@ import (
 type TLSSource interface {
 	// Config returns the current configuration, and the same pointer until it changes.
 	Config() *tls.Config
+	// CloseWhenRevoked changes conn's own copy of the configuration, so that a revocation of the server closes conn.
+	CloseWhenRevoked(conn net.Conn, cfg *tls.Config)
 }
 
 // tlsConfig returns a copy of the configuration for a new connection.

@@ -3,6 +3,7 @@ package dial
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"net"
 	"net/http"
 	"testing"
 )
@@ -10,6 +11,8 @@ import (
 type variableTLS struct{ config *tls.Config }
 
 func (v *variableTLS) Config() *tls.Config { return v.config }
+
+func (*variableTLS) CloseWhenRevoked(net.Conn, *tls.Config) {}
 
 func TestProxiedTransportIsReplacedOnlyWhenTLSChanges(t *testing.T) {
 	source := &variableTLS{&tls.Config{}}

@@ -1,0 +1,109 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/connectivity"
+
+	"sluice/bench/process"
+	"sluice/internal/condition"
+	"sluice/internal/testkit"
+	"sluice/runtime/longtest"
+)
+
+func TestClientThatKeepsTheOldCAIsReported(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	oldCA, newCA := process.NewCA(t, "old"), process.NewCA(t, "new")
+	files := newSecrets(t, byRename, oldCA, oldCA.Issue(t, "member"))
+	d := testkit.Member(t, testkit.Sluice(t), files.flags("--")...)
+	address := "https://" + process.NeedAddress(t)
+	d.Extra = append(d.Extra, "--listen-client-urls="+d.Client+","+address)
+	testkit.Start(t, d)
+	app := connect(t, "", &process.Daemon{Client: address, TLS: oldCA.Issue(t, "app").TLS(oldCA)})
+	check(t, errOf(app.Put(bounded(t), "k", "v")))
+	wantFinding := func(text string) {
+		t.Helper()
+		eventually(t, func(ctx context.Context) error {
+			_, _, err := fetch(ctx, address+"/version", newCA.Issue(t, "operator").TLS(newCA))
+			got := findingsOfKinds(clusterStatus(t, d), condition.Lockout)
+			if !strings.Contains(got, text) {
+				return fmt.Errorf("the findings are %q, want %q", got, text)
+			}
+			return err
+		})
+		_, page, err := fetch(bounded(t), d.Client+"/metrics", nil)
+		check(t, err)
+		if !strings.Contains(page, `sluice_condition{kind="lockout",runbook="new-clients-cannot-connect"} 1`) {
+			t.Error("the metric of the alert SluiceClientsLockedOut is missing")
+		}
+	}
+
+	files.trust(oldCA, newCA)
+	files.present(newCA.Issue(t, "member"))
+	files.trust(newCA)
+	wantFinding("from before it trusted that CA: 1.")
+
+	check(t, d.Stop())
+	testkit.Start(t, d)
+	go app.Watch(t.Context(), "k") // keeps the client dialling
+	wantFinding("keep failing to connect")
+}
+
+func TestRevokedCertificateLosesItsOpenConnections(t *testing.T) {
+	t.Parallel()
+	ca := process.NewCA(t, "ca")
+	good, revoked := ca.Issue(t, "good"), ca.Issue(t, "revoked")
+	files := newSecrets(t, byRename, ca, ca.Issue(t, "member"))
+	files.write("crl", ca.Revoke(t))
+	d := testkit.Member(t, testkit.Sluice(t), append(files.flags("--"), "--client-crl-file="+files.path("crl"))...)
+	d.Client, d.TLS = https(d.Client), good.TLS(ca)
+	testkit.Start(t, d)
+	kept, lost := connect(t, "", d), connect(t, "", &process.Daemon{Client: d.Client, TLS: revoked.TLS(ca)})
+	check(t, errors.Join(errOf(kept.Get(bounded(t), "k")), errOf(lost.Get(bounded(t), "k"))))
+
+	files.write("crl", ca.Revoke(t, revoked))
+	if !lost.ActiveConnection().WaitForStateChange(bounded(t), connectivity.Ready) {
+		t.Fatal("the revoked certificate keeps its connection")
+	}
+	state := kept.ActiveConnection().GetState()
+	if state != connectivity.Ready {
+		t.Errorf("the other client's connection is %s", state)
+	}
+}
+
+// Only two members learn of the revocation, so they must close the connections in both directions.
+func TestRevokedPeerIsCutOff(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	ca := process.NewCA(t, "ca")
+	revoked := ca.Issue(t, "member")
+	files, stale := newSecrets(t, byRename, ca, ca.Issue(t, "member")), newSecrets(t, byRename, ca, revoked)
+	files.write("crl", ca.Revoke(t))
+	c := secureCluster(t, ca.Issue(t, "app").TLS(ca), files, files, stale)
+	for _, d := range c.Members[:2] {
+		d.Extra = append(d.Extra, "--peer-crl-file="+files.path("crl"))
+	}
+	check(t, c.Start(t.Context()))
+	makeLeader(t, "", c, c.Members[0])
+	writer, reader := connect(t, "", c.Members[0]), connect(t, "", c.Members[2])
+
+	files.write("crl", ca.Revoke(t, revoked))
+	eventually(t, func(ctx context.Context) error {
+		status, err := reader.Status(ctx, c.Members[2].Client)
+		if err == nil && status.Leader != 0 {
+			return errors.New("the revoked member still hears its leader")
+		}
+		return err
+	})
+	check(t, errOf(writer.Put(bounded(t), "later", "v")))
+	got, err := reader.Get(bounded(t), "later", clientv3.WithSerializable())
+	if err != nil || got.Count != 0 {
+		t.Errorf("the revoked member has %v, %v", got, err)
+	}
+}
