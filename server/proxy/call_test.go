@@ -25,7 +25,7 @@ func TestHeadersOfTheClientsConnectionAreNotForwarded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	_, err = io.ReadAll(response.Body)
 	if err != nil || response.Trailer.Get("Grpc-Status") != "0" {
 		t.Errorf("the put ended with %v, %v and %v", response.Header, response.Trailer, err)
