@@ -24,12 +24,15 @@ func Foreign(r *http.Request) bool {
 }
 
 // Sent reports whether a browser has sent the request. Browsers add an Origin to every method except GET and HEAD.
-// Those two are judged by User-Agent, because websocket libraries send an Origin too.
+// Those two are judged by other headers, because websocket libraries send an Origin too.
 func Sent(r *http.Request) bool {
-	if r.Method == http.MethodGet || r.Method == http.MethodHead {
-		return strings.HasPrefix(r.UserAgent(), "Mozilla/")
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return r.Header.Get("Origin") != ""
 	}
-	return r.Header.Get("Origin") != ""
+	// A page may replace User-Agent, but cannot remove Accept-Language. Node's fetch sends that too, along with
+	// Sec-Fetch-Mode, which a page cannot set and a browser omits for a rebindable name.
+	_, hasLanguage := r.Header["Accept-Language"]
+	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || hasLanguage && r.Header.Get("Sec-Fetch-Mode") == ""
 }
 
 // Rebindable reports whether the request may come from a page whose owner has pointed its DNS name at this server. The
