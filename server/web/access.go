@@ -84,6 +84,9 @@ func (w *Web) origins(next http.Handler) http.Handler {
 
 func refusePage(rw http.ResponseWriter, r *http.Request, reason, origin string) {
 	unserved.Explain(r.Context(), calls.Host)
+	if !strings.HasPrefix(origin, "http://") && !strings.HasPrefix(origin, "https://") {
+		origin = "*" // --cors cannot name a local file or an extension
+	}
 	http.Error(rw, fmt.Sprintf("%s; to allow it, list %q in --cors", reason, browser.ListedForm(origin)),
 		http.StatusForbidden)
 }

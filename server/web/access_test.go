@@ -42,7 +42,8 @@ func TestOnlyListedOriginsAreServed(t *testing.T) {
 		{"link from elsewhere", "GET", "/health", []string{"Sec-Fetch-Site", "cross-site"}, ""},
 		{"other scheme", "POST", put, []string{"Origin", "http://app.example"}, "http://app.example:80"},
 		{"other port", "POST", put, []string{"Origin", "http://127.0.0.1:8000"}, "http://127.0.0.1:8000"},
-		{"sandboxed frame", "POST", put, []string{"Origin", "null"}, "null"},
+		{"sandboxed frame", "POST", put, []string{"Origin", "null"}, "*"}, // --cors takes only HTTP origins
+		{"extension", "POST", put, []string{"Origin", "moz-extension://abc"}, "*"},
 		{"old prefix", "POST", "/v3beta/kv/put", []string{"Origin", "http://a:1"}, "http://a:1"},
 		{"preflight", "OPTIONS", put, []string{"Origin", "http://a:1"}, "http://a:1"},
 		{"websocket", "GET", "/v3/watch", []string{"Origin", "http://a:1", "Upgrade", "websocket"}, "http://a:1"},
