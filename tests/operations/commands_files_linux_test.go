@@ -22,6 +22,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/external"
 )
 
 // stopOnceFilled starts cmd, and stops its process at a moment when it has a file with content open in dir. It
@@ -235,4 +236,29 @@ func TestRestoreOfAFullStoreTakesWrites(t *testing.T) {
 		restored.wantState(want)
 		restored.put("new", strings.Repeat("v", 1_000_000))
 	}
+	// Network file systems report a full volume only when the file is synced.
+	for _, call := range []string{"pwrite64", "fsync"} {
+		t.Run("no room at "+call, func(t *testing.T) {
+			d := restoreWithoutRoomForACopy(t, backup, call)
+			startDaemon(t, d)
+			undoTest{t, d, connect(t, "", d)}.wantState(want)
+		})
+	}
+}
+
+// restoreWithoutRoomForACopy restores a member while one system call fails for the defragmented copy.
+func restoreWithoutRoomForACopy(t *testing.T, backup, call string) *process.Daemon {
+	external.Need(t)
+	strace, err := exec.LookPath("strace")
+	if err != nil {
+		process.SkipMissing(t, err)
+	}
+	d := newCluster(t, testkit.Sluice(t)).Members[0]
+	out, err := exec.CommandContext(bounded(t), strace, "-f", "-o", os.DevNull, "-e", "inject="+call+":error=ENOSPC",
+		"-P", filepath.Join(d.Dir, ".restore.tmp/snap/db.defragmented"),
+		testkit.Sluice(t), "restore", backup, "--data-dir", d.Dir, "--name", d.Name).CombinedOutput()
+	if err != nil || call == "pwrite64" && !bytes.Contains(out, []byte("Not defragmenting")) {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return d
 }

@@ -96,7 +96,8 @@ func (c *Config) keptRecords(ctx context.Context, tx *bolt.Tx) (kept recordFilte
 
 // copyDatabase writes the buckets of source to a new, synced file.
 func copyDatabase(ctx context.Context, source *bolt.Tx, path string, kept recordFilter) error {
-	db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true, NoFreelistSync: true})
+	// With NoGrowSync, a full volume gives an error that still wraps ENOSPC.
+	db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true})
 	if err != nil {
 		return err
 	}
