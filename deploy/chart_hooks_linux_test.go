@@ -30,7 +30,12 @@ func (u chartUser) protectAnOpenCluster() {
 		if c.hasRoot {
 			u.shell(`kubectl exec $NAME-0 -- etcdctl user add root --new-user-password=$'pass: word\n'`)
 		}
-		u = u.release(name, 1, image+fmt.Sprintf("auth: {rootSecret: root, createRoot: %t}", c.createRoot))
+		auth := fmt.Sprintf("auth: {rootSecret: root, createRoot: %t}\n", c.createRoot)
+		u = u.release(name, 1, image+auth)
+		if u.deploy == asArgoCD { // it cannot see that the cluster exists
+			u.refused("already exists, set only trustedNetwork", u.deploy)
+			u = u.release(name, 1, image+auth+"trustedNetwork: true")
+		}
 		if u.deploy == asHelm && i == 0 {
 			u.refused("open0-test", asHelm+" --no-hooks; helm test $NAME")
 			u.shell("kubectl logs $NAME-test | grep 'authentication is off'")

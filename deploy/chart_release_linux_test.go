@@ -67,6 +67,7 @@ func TestChartReleases(t *testing.T) {
 	scenario("causes", asHelm, current, chartUser.learnWhyAnInstallationFails)
 	scenario("apart", asHelm, current, chartUser.stayApartUnderALimitRange)
 	scenario("apply", asHelm, current, chartUser.applyRenderedHooks)
+	scenario("policy", asHelm, current, chartUser.keepOwnPoliciesInForce)
 	scenario("first-runbook", asHelm, first, chartUser.restoreAsTheFirstChartSays)
 	first.tag = released[0].Version
 	scenario("first-readme-and-image", asHelm, first, chartUser.followTheFirstReadme)

@@ -76,7 +76,7 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{- else if and (eq (toString $v.shareNodes) "false") (include "sluice.sharesNodes" .) }}
   {{- fail "members share a node, and might find none after a restart: move them apart, or set shareNodes" }}
 {{- else if and .Release.IsInstall (not $live) (not $claim) (include "sluice.protectsOnlyClients" .) }}
-  {{- fail "the peer port would bypass the clients' password or TLS: set tls.peerSecret, or trustedNetwork=true" }}
+  {{- fail "the peer port would bypass the clients' password or TLS: set tls.peerSecret, or trustedNetwork=true. If the cluster already exists, set only trustedNetwork, because adding tls.peerSecret would stop it" }}
 {{- else if and $fixed (or $live $claim) }}
   {{- range $key, $new := include "sluice.fixed" . | fromYaml }}
     {{- if ne (get $fixed $key) $new }}
