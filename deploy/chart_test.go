@@ -132,7 +132,7 @@ func TestChartRendersOrdinaryValues(t *testing.T) {
 		"tier: store", "AWS_CA_BUNDLE", "mountPath: /etc/ca", "name: private-ca", "nodeAffinity:", "topologyKey: rack")
 }
 
-func TestChartClosesThePeerPortByDefault(t *testing.T) {
+func TestChartClosesThePeerPortIfClientsNeedCredentials(t *testing.T) {
 	type port struct {
 		Protocol      string
 		Port, EndPort int
@@ -157,8 +157,17 @@ func TestChartClosesThePeerPortByDefault(t *testing.T) {
 			t.Errorf("port %d is open to everybody: %t", number, open)
 		}
 	}
-	if strings.Contains(render(t, "--set=networkPolicy.protectPeers=false"), "kind: NetworkPolicy") {
-		t.Error("the policy cannot be turned off")
+	for values, want := range map[string]bool{
+		"tls.clientSecret=client":                               true,
+		"networkPolicy.protectPeers=true":                       true,
+		"auth.rootSecret=root,networkPolicy.protectPeers=false": false,
+		// A policy of the user's may be the only protection of these.
+		"tls.clientSecret=client,tls.clientCertAuth=false": false,
+		"replicaCount=3": false,
+	} {
+		if strings.Contains(render(t, "--set=trustedNetwork=true,"+values), "kind: NetworkPolicy") != want {
+			t.Errorf("%s: want a policy: %t", values, want)
+		}
 	}
 }
 

@@ -2,22 +2,6 @@
 # Three members, for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
 # It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
-# Whoever reaches the peer port controls the cluster, so only the members may.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: sluice-peer-port
-  labels:
-    app.kubernetes.io/name: "sluice"
-spec:
-  podSelector:
-    matchLabels: {app.kubernetes.io/name: "sluice"}
-  policyTypes: [Ingress]
-  ingress:
-    - from: [{podSelector: {matchLabels: {app.kubernetes.io/name: "sluice"}}}]
-    # Policies add up, so delete this rule if another policy limits the clients. The ranges are for sidecars.
-    - ports: [{port: 2379}, {port: 2381}, {port: 1, endPort: 2378}, {port: 2382, endPort: 65535}, {protocol: UDP}]
----
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

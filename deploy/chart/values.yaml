@@ -125,9 +125,10 @@ podMonitor: {enabled: false, labels: {}}
 prometheusRule: {enabled: false, labels: {}}
 
 networkPolicy:
-  # Admits only the members to the peer port, and leaves the other ports as they are. Argo CD and `helm template` cannot
-  # see a policy of your own, and this one would open the other ports to everybody: set false in that case.
-  protectPeers: true
+  # Admits only the members to the peer port, and leaves the other ports as they are. null means true if clients need a
+  # password or a certificate. Argo CD and `helm template` cannot see a policy of your own, and this one would open the
+  # other ports to everybody: set false in that case.
+  protectPeers: null
   # Closes the other ports too, except to this release's pods and to the NetworkPolicy peers in these two lists.
   enabled: false
   clients: []

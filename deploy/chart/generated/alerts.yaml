@@ -198,9 +198,10 @@ groups:
           description: The last good version stays in force, but a restart may fail. The log gives the cause.
           runbook: docs/runbooks.md#a-certificate-expires-or-does-not-load
       - alert: SluiceClientsLockedOut
-        expr: sluice_condition{kind="lockout"} > 0
+        # If a reload is the cause, the level is 2 and SluiceProblem fires instead.
+        expr: sluice_condition{kind="lockout"} == 1
         for: 5m
-        labels: {severity: critical, finding: lockout}
+        labels: {severity: warning, finding: lockout}
         annotations:
           summary: "Clients cannot connect to {{ $labels.instance }}, or may be unable to reconnect."
           description: Their certificates or CA files do not match the member's. sluice status gives the details.

@@ -1,5 +1,7 @@
 {{- $policy := .Values.networkPolicy }}
-{{- if or $policy.enabled (ne (toString $policy.protectPeers) "false") }}
+{{- /* While the client port is open, closing the peer port gains nothing, and this could widen a policy of the user's. */}}
+{{- $protected := or .Values.auth.rootSecret (and .Values.tls.clientSecret .Values.tls.clientCertAuth) }}
+{{- if or $policy.enabled (kindIs "bool" $policy.protectPeers | ternary $policy.protectPeers $protected) }}
 {{- if not $policy.enabled }}
 # Whoever reaches the peer port controls the cluster, so only the members may.
 {{- end }}
