@@ -26,6 +26,8 @@ var (
 	ErrNotSluice = errors.New("peer: member does not run Sluice")
 	// ErrCall is returned for an answer other than 200; its text holds status and body.
 	ErrCall = errors.New("peer: call refused")
+	// ErrNoHandler is the ErrCall for status 404, which a member returns for a call that it does not know.
+	ErrNoHandler = fmt.Errorf("%w", ErrCall)
 )
 
 // Handle serves the calls of other Sluice members to /sluice/name. The cluster and member IDs of the request
@@ -113,7 +115,11 @@ func (p *peer) call(ctx context.Context, name string, body []byte) ([]byte, erro
 		return nil, fmt.Errorf("read response to %s: %w", name, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%w: %s: %s", ErrCall, resp.Status, bytes.TrimSpace(answer[:min(len(answer), 1024)]))
+		refusal := ErrCall
+		if resp.StatusCode == http.StatusNotFound {
+			refusal = ErrNoHandler
+		}
+		return nil, fmt.Errorf("%w: %s: %s", refusal, resp.Status, bytes.TrimSpace(answer[:min(len(answer), 1024)]))
 	}
 	return answer, nil
 }

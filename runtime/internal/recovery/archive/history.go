@@ -71,10 +71,11 @@ type historyResponse struct {
 }
 
 func (s *Stage) historyOf(ctx context.Context, m members.Member) historyResponse {
+	connected := s.cfg.Connected(m.ID) // a connection that comes up later says nothing about who has refused
 	status, err := s.cfg.Board.Fetch(ctx, m.ID)
 	if err != nil { // etcd and the first release have neither a status nor an archive
-		unsupported := errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrCall)
-		return historyResponse{received: unsupported && s.cfg.Connected(m.ID)}
+		unsupported := errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrNoHandler)
+		return historyResponse{received: unsupported && connected && s.cfg.Connected(m.ID)}
 	}
 	if status.Archive == nil || !s.owns(status.Archive.History) {
 		return historyResponse{received: true}

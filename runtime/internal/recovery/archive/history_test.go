@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sluice/stages/apply/members"
 )
 
 // A second history beside the first would make the cluster look like two, and stop --initial-restore=latest.
@@ -40,6 +42,30 @@ func TestMemberThatCannotDialItsPeersStartsNoSecondHistory(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTemporaryRefusalIsNoResponse(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.keep, w.pause, w.valueBytes = time.Hour, 8, 20
+		w.main = w.newCluster(3, nil)
+		for _, m := range w.main.members {
+			m.start()
+		}
+		w.advance(time.Minute)
+		synctest.Wait()
+		m, peer := w.main.members[0], w.main.members[1]
+		check := func(situation string) {
+			got := m.stage.historyOf(w.t.Context(), members.Member{ID: peer.id})
+			if got.received {
+				w.t.Errorf("%s: got %+v, which says that the peer has no history", situation, got)
+			}
+		}
+		m.cannotDial.Store(true)
+		m.recovers.Store(true)
+		check("just before a reconnection")
+		peer.stopping.Store(true)
+		check("the peer is stopping")
+	})
 }
 
 func TestMemberThatCannotDialItsPeersWritesToNoHistoryThatOnlyItKnows(t *testing.T) {

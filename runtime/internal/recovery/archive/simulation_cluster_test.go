@@ -224,6 +224,8 @@ type simMember struct {
 	clockError atomic.Int64
 	isolated   atomic.Bool
 	cannotDial atomic.Bool // consensus still works, over the connections that its peers dial
+	recovers   atomic.Bool // cannotDial ends with the next refusal
+	stopping   atomic.Bool // it refuses calls, but is still connected
 	applied    atomic.Uint64
 	board      atomic.Pointer[announce.Board] // nil while it is down
 
@@ -336,6 +338,12 @@ func (m *simMember) Call(_ context.Context, to uint64, _ string, request []byte)
 		return nil, peer.ErrNotSluice
 	}
 	if m.cannotDial.Load() { // a proxy refuses the request
+		if m.recovers.Load() {
+			m.cannotDial.Store(false)
+		}
+		return nil, peer.ErrNoHandler
+	}
+	if other.stopping.Load() {
 		return nil, peer.ErrCall
 	}
 	if board := other.board.Load(); board != nil && m.reachable() && !other.isolated.Load() {
