@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -68,13 +69,22 @@ func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
 	return stream, nil
 }
 
-// Download is like Snapshot, but checks the image while it is read: see backend.Backend.Download. Any goroutine.
+// Download is like Snapshot, but checks the image while it is read: see backend.Backend.Download. When it returns,
+// the published tables are at least as new as the image. Any goroutine.
 func (s *Stage) Download(ctx context.Context) (size int64, content io.ReadCloser, err error) {
 	verify, err := s.snapshotVerifier()
 	if err != nil {
 		return 0, nil, err
 	}
-	return s.cfg.Backend.Download(ctx, verify)
+	size, content, err = s.cfg.Backend.Download(ctx, verify)
+	if err != nil {
+		return 0, nil, err
+	}
+	// The image may be that of a snapshot whose tables apply is still loading. It grants no seal until it has finished.
+	if err := s.await(ctx, s.cfg.Backend.Demand()); err != nil {
+		return 0, nil, errors.Join(err, content.Close())
+	}
+	return size, content, nil
 }
 
 // snapshotVerifier returns the checks for a snapshot that is taken after the call. It fails if a changed value is
