@@ -26,7 +26,7 @@ func (p *proxy) serveKV() error {
 		if err != nil {
 			return fmt.Errorf("start leasing with prefix %s: %w", p.leasing, err)
 		}
-		k.KV = leased
+		k.KV = &leasingKV{KV: leased, direct: p.client.KV}
 	}
 	p.handlers["/etcdserverpb.KV/Range"] = unary(k.getRange)
 	p.handlers["/etcdserverpb.KV/Put"] = unary(k.put)
