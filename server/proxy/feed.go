@@ -236,7 +236,7 @@ func (f *feed) overtaken(r *pb.WatchResponse) {
 		d := delivery{to: w, response: &pb.WatchResponse{
 			Header: r.Header, WatchId: w.id, Canceled: true, CompactRevision: r.CompactRevision, CancelReason: r.CancelReason,
 		}}
-		f.hub.running.Go(func() { w.stream.sendCancellation(d) })
+		f.hub.running.Go(func() { w.stream.sendCancellation(d, r.CancelReason) })
 	}
 	clear(f.watchers)
 	f.hub.drop(f)

@@ -30,6 +30,8 @@ const (
 	waitingBytesMax = 16 << 20
 	// outageMax is how long a client that wants to watch waits for a cluster that does not answer.
 	outageMax = 5 * time.Second
+	// revocationMax is how long the cluster may take to cancel all feeds that one revocation affects.
+	revocationMax = 2 * time.Second
 )
 
 // watcher is one watch of a client.
@@ -332,7 +334,11 @@ func (s *watchStream) leave() {
 
 // sendCancellation queues the cluster's cancellation of a watcher, then excludes the watcher from progress requests.
 // The order matters: an earlier progress response would tell the client that the watcher had missed nothing.
-func (s *watchStream) sendCancellation(d delivery) {
+func (s *watchStream) sendCancellation(d delivery, reason string) {
+	goClient := len(s.md.Get(rpctypes.MetadataClientAPIVersionKey)) > 0
+	if goClient && reason == rpctypes.ErrGRPCPermissionDenied.Error() && s.endIfAllRevoked(reason) {
+		return
+	}
 	if s.out.Sender(mailbox.Wait).Send(s.ctx, d) != nil {
 		return // the client has gone
 	}
@@ -341,6 +347,26 @@ func (s *watchStream) sendCancellation(d delivery) {
 	d.to.ended = true
 	delete(s.asked, d.to)
 	s.settle()
+}
+
+// endIfAllRevoked ends the stream if the cluster cancels all its watchers, and reports whether it has ended. etcd's Go
+// client then creates them again: it reports the reason for a refused create, but not for a cancellation.
+func (s *watchStream) endIfAllRevoked(reason string) bool {
+	s.hub.mu.Lock()
+	live := false
+	for _, w := range s.watchers {
+		live = live || w.feed != nil
+	}
+	s.hub.mu.Unlock()
+	if !live {
+		s.end(ended(codes.Unavailable, "the watch cannot go on: %s", reason))
+	}
+	select {
+	case <-s.ctx.Done():
+		return true
+	case <-time.After(revocationMax):
+		return false
+	}
 }
 
 func isNoLeader(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) }

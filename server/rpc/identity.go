@@ -66,6 +66,10 @@ func (s *Server) resolve(ctx context.Context, table *auth.Table, token string) (
 		return who, err
 	}
 	caller.Identified(ctx, who.User, caller.Token)
+	if err := table.CheckLogin(who); err != nil { // a JWT cannot be forgotten, and root-only calls accept any revision
+		caller.LogDenial(s.logger, table, who, nil, err)
+		return auth.Identity{}, err
+	}
 	return who, nil
 }
 

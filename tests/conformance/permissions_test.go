@@ -169,7 +169,10 @@ func TestWatchEndsWithItsPermission(t *testing.T) {
 		}
 	}
 	const kept, revoked = 1, 2
-	roots, hers := root.stream(t), alice.stream(t)
+	conn, withToken := fixedToken(t, alice) // not etcd's Go client, whose stream ends with its last watcher
+	plain, err := pb.NewWatchClient(conn).Watch(withToken)
+	must(plain, err)
+	roots, hers := root.stream(t), watchStream{plain, t}
 	watch(roots, revoked, "b") // first, so that a proxy could share it with her
 	watch(hers, kept, "kept")
 	for round := range 20 {
@@ -189,7 +192,6 @@ func TestWatchEndsWithItsPermission(t *testing.T) {
 		}
 	}
 
-	conn, withToken := fixedToken(t, alice)
 	root.put(t, "a/election/1", "first")
 	leaders := observe(withToken, t, conn)
 	must(root.c.UserChangePassword(ctx, "alice", "new")) // only the token is lost
@@ -198,7 +200,7 @@ func TestWatchEndsWithItsPermission(t *testing.T) {
 	root.put(t, "kept", "forbidden")
 	root.put(t, "a/election/1", "forbidden")
 	hers.expectDenied(kept)
-	_, err := leaders.Recv()
+	_, err = leaders.Recv()
 	refused(t, "observer", err, codes.Unknown, "etcdserver: permission denied")
 }
 

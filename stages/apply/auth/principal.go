@@ -21,6 +21,17 @@ func (t *Table) LoggedIn(name string) Principal {
 	return p
 }
 
+// CheckLogin returns ErrOldRevision if who may have logged in with an earlier password, or as an earlier user of that
+// name. The database does not say when a password was set, so a start counts as a change of all. Members therefore
+// differ in the result, and apply must not use it.
+func (t *Table) CheckLogin(who Identity) error {
+	u, ok := t.user(who.User)
+	if ok && who.Revision < u.renewed {
+		return ErrOldRevision
+	}
+	return nil
+}
+
 // Identify returns the identity that p has in t. ErrInvalidToken: p's user was deleted, and another has its name.
 func (t *Table) Identify(p Principal) (Identity, error) {
 	if !t.enabled || p.Name == "" {
@@ -47,7 +58,7 @@ func (s *Store) Succeed(before *Table) {
 	s.table.users.Ascend(func(u *user) bool {
 		old, ok := before.user(u.name)
 		if ok && bytes.Equal(old.password, u.password) {
-			u.created = old.created
+			u.created, u.renewed = old.created, old.renewed
 		}
 		return true
 	})

@@ -88,6 +88,7 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, erro
 		return nil, ErrUserAlreadyExists
 	}
 	u := &user{name: r.Name, options: &authpb.UserAddOptions{}, created: s.table.revision + 1}
+	u.renewed = u.created
 	proto.Merge(u.options, r.Options) // etcd also stores unknown fields
 	if !u.options.GetNoPassword() {
 		var err error
@@ -127,7 +128,7 @@ func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) (*pb.Aut
 		return nil, ErrUserNotFound
 	}
 	n := *u
-	n.password = nil
+	n.password, n.renewed = nil, s.table.revision+1
 	if !u.options.GetNoPassword() {
 		var err error
 		if n.password, err = s.storedHash(r.Password, r.HashedPassword); err != nil {

@@ -58,7 +58,8 @@ func Load(r backend.Reader, w backend.Writer, tokens Tokens) (*Store, error) {
 			return false
 		}
 		t.users.ReplaceOrInsert(&user{
-			name: string(u.Name), password: u.Password, roles: u.Roles, options: u.Options, created: t.revision,
+			name: string(u.Name), password: u.Password, roles: u.Roles, options: u.Options,
+			created: t.revision, renewed: t.revision,
 		})
 		return true
 	})

@@ -20,6 +20,7 @@ type user struct {
 	roles    []string
 	options  *authpb.UserAddOptions // stored as received; nil for users created before etcd 3.4
 	created  uint64                 // auth revision at which it was added or loaded; local to this member
+	renewed  uint64                 // like created, but a password change counts too
 }
 
 // role is immutable: a change makes a new one.

@@ -58,6 +58,9 @@ func FirstKey(key []byte) []byte {
 // compaction, a cancelled watcher keeps its ID until the client cancels it too.
 type guard struct {
 	sweeping atomic.Bool // a sweep is waiting for sending
+	// goClient says that the client is etcd's Go client, which reports the reason for a refused create, but not for a
+	// cancellation. So if no watcher is left that it would disturb, the stream ends with errReopen instead.
+	goClient bool
 
 	pendingMu sync.Mutex // guards pending: the receiver appends, the sender takes
 	pending   []*grant   // of creates without a response yet, in order
@@ -94,6 +97,9 @@ func (g *guard) filter(table permissions, in, out []watch.Message) ([]watch.Mess
 		for id, p := range g.watchers {
 			g.recheck(id, p)
 		}
+	}
+	if g.goClient && len(g.revoked) > 0 && g.ended == len(g.watchers) {
+		return out, errReopen
 	}
 	out = g.appendCancellations(out)
 	for _, m := range in {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
 	"sluice/internal/clientapi"
@@ -68,7 +69,8 @@ func (s *Senders) Open(
 	_, cfg.Shared = h2.Incoming(ctx, clientapi.SharedWatchKey)
 	w.st = s.cfg.Open(cfg)
 	if s.cfg.Recheck {
-		w.guard = &guard{watchers: make(map[int64]*grant)}
+		_, goClient := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
+		w.guard = &guard{watchers: make(map[int64]*grant), goClient: goClient && !cfg.Shared}
 		s.addGuarded(w)
 	}
 	return w
