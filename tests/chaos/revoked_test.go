@@ -380,13 +380,13 @@ func TestSnapshotFromALaggingMemberHasNothingForARevokedUser(t *testing.T) {
 	testkit.Check(t, err)
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{late.Client}, Token: token, Logger: zap.NewNop()})
 	testkit.Check(t, err)
-	defer client.Close()
+	defer func() { _ = client.Close() }()
 	download := func() ([]byte, error) {
 		snapshot, err := client.Snapshot(wait.Context(t))
 		if err != nil {
 			return nil, err
 		}
-		defer snapshot.Close()
+		defer func() { _ = snapshot.Close() }()
 		return io.ReadAll(snapshot)
 	}
 	_, err = download()

@@ -44,3 +44,20 @@ func TestPrincipalEndsWithItsUser(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginEndsWithItsPasswordAlsoAfterARestart(t *testing.T) {
+	m := buckets.New()
+	s := enabled(t, m)
+	old := s.Table().Known("u")
+	request := &pb.AuthUserChangePasswordRequest{Name: "u", HashedPassword: "eQ=="}
+	must[*pb.AuthUserChangePasswordResponse](t)(s.UserChangePassword(request))
+	current, signedElsewhere := s.Table().Known("u"), Identity{User: "u", Revision: 1}
+	for _, table := range []*Table{s.Table(), load(t, m).Table()} {
+		for who, want := range map[Identity]error{old: ErrOldRevision, current: nil, signedElsewhere: nil} {
+			err := table.CheckLogin(who)
+			if !errors.Is(err, want) {
+				t.Errorf("%+v: got %v, want %v", who, err, want)
+			}
+		}
+	}
+}

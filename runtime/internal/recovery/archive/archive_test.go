@@ -128,6 +128,7 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 		cfg.NewReader = func() LogReader { return &memoryReader{rig: r} }
 		cfg.AwaitStored = r.awaitStored
 		cfg.Members = func() []members.Member { return []members.Member{{ID: 1}} }
+		cfg.Connected = func(uint64) bool { return true }
 		cfg.CheckRoom = func(int64) error { return r.store.check("room", "") }
 		cfg.Wall = func(now time.Time) time.Time { return now.Add(time.Duration(r.clockError.Load())) }
 		cfg.Metrics = NewMetrics(prometheus.NewRegistry())
