@@ -53,9 +53,11 @@ func (p *Promotion) manual(ctx context.Context, env worker.Env) bool {
 	ctx, cancel := context.WithTimeout(ctx, env.Election)
 	defer cancel()
 	leader := p.Leader()
+	connected := p.Connected(leader) // a connection that comes up later says nothing about who has refused
 	status, err := p.Status(ctx, leader)
 	if err != nil { // etcd and the first release have no status, but neither has a former leader that was emptied
-		return (errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrCall)) && p.Connected(leader)
+		unsupported := errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrNoHandler)
+		return unsupported && connected && p.Connected(leader)
 	}
 	return !status.Auto || p.Standby && !status.PromotesStandbys
 }

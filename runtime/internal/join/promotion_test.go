@@ -21,11 +21,12 @@ func TestLearnerWaitsUnlessItsLeaderIsKnownNotToPromoteIt(t *testing.T) {
 	}{
 		"with auto":     {auto: true, connected: true, wait: time.Minute},
 		"silent":        {err: context.DeadlineExceeded, connected: true, wait: time.Minute},
-		"emptied":       {err: peer.ErrCall, wait: time.Minute},
+		"stopping":      {err: peer.ErrCall, connected: true, wait: time.Minute},
+		"emptied":       {err: peer.ErrNoHandler, wait: time.Minute},
 		"unknown":       {err: peer.ErrUnknown, wait: time.Minute},
 		"without auto":  {connected: true},
 		"etcd":          {err: peer.ErrNotSluice, connected: true},
-		"first release": {err: peer.ErrCall, connected: true},
+		"first release": {err: peer.ErrNoHandler, connected: true},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			start := time.Now()
