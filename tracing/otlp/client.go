@@ -3,9 +3,12 @@ package otlp
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"os"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
@@ -18,6 +21,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/grpc/status"
+
+	"sluice/internal/durable/smallfile"
 )
 
 // retry makes OpenTelemetry's clients repeat an export until its context ends. A collector can ask for longer pauses.
@@ -35,6 +40,9 @@ type connection struct {
 }
 
 func (c *connection) Start(ctx context.Context) error {
+	if err := checkLibraryFiles(); err != nil {
+		return err
+	}
 	if c.to.http {
 		c.useHTTP()
 	} else if err := c.useGRPC(); err != nil {
@@ -42,6 +50,20 @@ func (c *connection) Start(ctx context.Context) error {
 	}
 	if err := c.Client.Start(ctx); err != nil {
 		return errors.Join(err, c.close())
+	}
+	return nil
+}
+
+// checkLibraryFiles applies the size limit to the files that OpenTelemetry's clients read when they are created. They
+// read even those that are overridden, and no option prevents it.
+func checkLibraryFiles() error {
+	for _, prefix := range exporterPrefixes {
+		for _, option := range []string{"CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"} {
+			err := smallfile.Data.Check(strings.TrimSpace(os.Getenv(prefix + option)))
+			if err != nil {
+				return fmt.Errorf("%s: %w", prefix+option, err)
+			}
+		}
 	}
 	return nil
 }

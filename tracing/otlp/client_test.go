@@ -3,6 +3,7 @@ package otlp
 import (
 	"context"
 	"encoding/pem"
+	"errors"
 	"math"
 	"net"
 	"net/http"
@@ -24,6 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"sluice/internal/durable/smallfile"
 	"sluice/internal/testkit/slow"
 	"sluice/tracing"
 )
@@ -227,5 +229,26 @@ func TestRetryAfterBeyondTheTimeoutPostponesTheNextExport(t *testing.T) {
 		if delay != c.want {
 			t.Errorf("status %d with Retry-After %q: the next export follows after %v", c.status, c.header, delay)
 		}
+	}
+}
+
+func TestTheLibraryIsNotLeftToReadAnOversizedFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, smallfile.Data.Bytes()+1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, option := range []string{"CERTIFICATE", "TRACES_CERTIFICATE", "CLIENT_KEY", "TRACES_CLIENT_CERTIFICATE"} {
+		t.Run(option, func(t *testing.T) {
+			name := "OTEL_EXPORTER_OTLP_" + option
+			t.Setenv(name, " "+path)
+			for _, overHTTP := range []bool{false, true} {
+				c := connection{to: destination{http: overHTTP, address: "http://127.0.0.1:1"}}
+				err := c.Start(t.Context())
+				if !errors.Is(err, smallfile.ErrTooLarge) || !strings.Contains(err.Error(), name) {
+					t.Errorf("over HTTP: %t: %v", overHTTP, err)
+				}
+			}
+		})
 	}
 }

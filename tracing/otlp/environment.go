@@ -12,6 +12,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
+// exporterPrefixes begin the names of the exporter's variables, in order of precedence.
+var exporterPrefixes = []string{"OTEL_EXPORTER_OTLP_TRACES_", "OTEL_EXPORTER_OTLP_"}
+
 // environment reads OpenTelemetry's standard variables and warns about those that cannot be used.
 // See https://opentelemetry.io/docs/specs/otel/protocol/exporter/.
 type environment struct {
@@ -32,7 +35,7 @@ func (e environment) get(name string) string { return strings.TrimSpace(e.getenv
 // exporter returns the variable that sets an exporter option, and its value. The variable for traces overrides the one
 // for all signals. Both results are empty if neither is set.
 func (e environment) exporter(option string) (name, value string) {
-	for _, prefix := range []string{"OTEL_EXPORTER_OTLP_TRACES_", "OTEL_EXPORTER_OTLP_"} {
+	for _, prefix := range exporterPrefixes {
 		if value := e.get(prefix + option); value != "" {
 			return prefix + option, value
 		}
