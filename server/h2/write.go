@@ -221,7 +221,10 @@ func (c *conn) send() error {
 	}
 	if c.plain != nil {
 		all := b.iov
-		_, err := all.WriteTo(c.plain)
+		n, err := all.WriteTo(c.plain)
+		if counter, ok := c.nc.(interface{ CountWritten(int64) }); ok {
+			counter.CountWritten(n)
+		}
 		return err
 	}
 	return c.sendFlat(b.iov)

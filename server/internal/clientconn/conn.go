@@ -33,6 +33,7 @@ type Conn struct {
 
 	received   atomic.Int64 // written by the reader, read by handlers
 	written    atomic.Int64 // bytes; written by the writer, read during a stop
+	arrival    atomic.Int64 // a time.Duration since Accepted, see InTransit; written and read likewise
 	stallLimit atomic.Int64 // a time.Duration; written by a handler, read by the writer
 
 	mu        sync.Mutex // guards the fields below; taken by handlers, transport writers and Close
@@ -86,7 +87,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Transferred returns the bytes that the server has read and handled, and those that it has written through c.
+// Transferred returns the bytes that the server has read and handled, and those that it has written.
 func (c *Conn) Transferred() (read, written int64) { return c.backlog.handled.Load(), c.written.Load() }
 
 // Below returns the Conn that c is, or that it runs over with TLS. Otherwise it returns nil.

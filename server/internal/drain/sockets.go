@@ -35,9 +35,10 @@ type socket struct {
 	kept      *os.File // holds the socket open after its server has closed the connection
 	discarded int64    // bytes read from kept
 
-	last     sample
-	idle     int // samples since the client last made progress
-	released int // samples since releasing was set
+	last      sample
+	inTransit bool // a load balancer may still hold data for the client
+	idle      int  // samples since the client last made progress
+	released  int  // samples since releasing was set
 }
 
 // sample is what is known of a connection's progress at one time.
@@ -63,13 +64,22 @@ func (k *socket) record(now sample) {
 	k.last = now
 }
 
-// receiving reports whether data is on its way to a client that takes it.
-func (k *socket) receiving() bool { return k.last.unsentBytes > 0 && k.idle < stallSamples }
+// receiving reports whether data is on its way to a client that takes it, or may be.
+func (k *socket) receiving() bool {
+	return k.inTransit || k.last.unsentBytes > 0 && k.idle < stallSamples
+}
 
 // expired reports whether waiting for the client is over. A server that has not closed the connection yet first gets
-// time for its last writes.
+// time for its last writes. Data in transit delays only the end of the kept socket, so that the client learns of the
+// stop as soon as it has that data.
 func (k *socket) expired() bool {
-	return !k.receiving() && k.idle >= quietSamples && (k.kept != nil || k.released >= quietSamples)
+	if k.idle < quietSamples {
+		return false
+	}
+	if k.kept != nil {
+		return !k.receiving()
+	}
+	return k.released >= quietSamples && (k.last.unsentBytes == 0 || !k.receiving())
 }
 
 // Track adds a connection that is not being served yet, and returns it.
@@ -157,6 +167,7 @@ func (s *Sockets) expire(c *clientconn.Conn, k *socket) bool {
 		now.sendQueue = sendQueueOf(c.Conn)
 	}
 	k.record(now)
+	k.inTransit = c.InTransit()
 	if s.releasing {
 		k.released++
 	}
@@ -171,7 +182,9 @@ func (s *Sockets) closeIf(selected func(*clientconn.Conn, *socket) bool) {
 		if !selected(c, k) {
 			continue
 		}
-		delete(s.open, c)
+		if k.kept != nil || !k.inTransit { // otherwise Close leaves the socket to keep
+			delete(s.open, c)
+		}
 		if k.kept != nil {
 			closing = append(closing, k.kept)
 		} else {

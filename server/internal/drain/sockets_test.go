@@ -1,8 +1,10 @@
 package drain
 
 import (
+	"errors"
 	"io"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -67,7 +69,7 @@ func fill(t *testing.T, server net.Conn) int64 {
 func TestAClosedConnectionDeliversToAClientThatStillSends(t *testing.T) {
 	var sockets Sockets
 	client, server := tracked(t, &sockets)
-	written := fill(t, server)
+	written := fill(t, server.Conn)
 	defer sockets.BeginStop(wait.Context(t))()
 	must(t, server.Close())
 	_, err := client.Write([]byte("a window update"))
@@ -83,13 +85,41 @@ func TestAStopGivesUpClientsThatAreSilentOrDoNotRead(t *testing.T) {
 	tracked(t, &sockets)
 	_, open := tracked(t, &sockets)
 	_, closed := tracked(t, &sockets)
-	fill(t, open)
-	fill(t, closed)
+	fill(t, open.Conn)
+	fill(t, closed.Conn)
 	ctx := wait.Context(t)
 	release := sockets.BeginStop(ctx)
 	must(t, closed.Close())
 	release()
 	if ctx.Err() != nil || open.SetDeadline(time.Time{}) == nil {
 		t.Errorf("the stop waited for its limit (%v), or left a connection open", ctx.Err())
+	}
+}
+
+// A TCP load balancer acknowledges a response long before its client has it, and drops the rest if the member has gone
+// when that client sends something.
+func TestAStopAllowsForTheDataThatABalancerMayHold(t *testing.T) {
+	for size, wantKept := range map[int]bool{100: false, 1 << 20: true} {
+		var sockets Sockets
+		balancer, server := tracked(t, &sockets)
+		var writing sync.WaitGroup
+		writing.Go(func() { _, _ = server.Write(make([]byte, size)) }) // the read fails too
+		must(t, balancer.SetReadDeadline(time.Now().Add(10*time.Second)))
+		_, err := io.ReadFull(balancer, make([]byte, size))
+		must(t, err)
+		writing.Wait()
+		Until(wait.Context(t), func() bool { return sendQueueOf(server.Conn).unsentBytes == 0 })
+		time.Sleep(sampleInterval) // a small response has arrived by then
+		sockets.stopping, sockets.releasing = true, true
+		for range 2 * stallSamples {
+			sockets.closeIf(sockets.expire)
+		}
+		if sockets.Any() != wantKept {
+			t.Errorf("after a response of %d bytes, the connection is open: %t", size, sockets.Any())
+		}
+		_, err = balancer.Read(make([]byte, 1))
+		if !errors.Is(err, io.EOF) {
+			t.Errorf("after a response of %d bytes, the client is not told to go elsewhere: %v", size, err)
+		}
 	}
 }
