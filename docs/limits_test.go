@@ -117,6 +117,10 @@ var limitTests = map[string][]string{
 	"At a stop: a client that has acknowledged all data, sends nothing and does not close": {
 		"server/internal/drain.PatienceDependsOnWhatIsUnsent",
 	},
+	"At a stop: a client that was just sent data, which a TCP load balancer may still hold": {
+		"server/internal/drain.AStopAllowsForTheDataThatABalancerMayHold",
+		"server/internal/clientconn.TransitFollowsRecentOutput",
+	},
 	"An idle HTTP/1.1 connection to a client URL": {
 		"server/rpc.IdleHTTPConnectionIsClosedAfterFiveMinutes",
 	},
