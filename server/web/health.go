@@ -196,7 +196,11 @@ func (w *Web) serveChecks(rw http.ResponseWriter, r *http.Request, kind string, 
 	}
 	rw.Header().Set("X-Content-Type-Options", "nosniff")
 	if failed.Len() > 0 {
-		w.cfg.Logger.Error("Health check error", zap.String("path", r.URL.Path),
+		level := zap.ErrorLevel
+		if r.Context().Err() != nil { // a starting member cancels its probes of the others once one has responded
+			level = zap.WarnLevel
+		}
+		w.cfg.Logger.Log(level, "Health check error", zap.String("path", r.URL.Path),
 			zap.String("reason", failed.String()), zap.Int("status-code", http.StatusServiceUnavailable))
 		http.Error(rw, lines.String()+warning, http.StatusServiceUnavailable)
 		return
