@@ -13,12 +13,7 @@ import (
 	"testing/fstest"
 )
 
-const (
-	readmeLinesMax = 120
-
-	// movedPage only links to its content's new place. Released charts and manifests name it.
-	movedPage = "docs/deployment.md"
-)
+const readmeLinesMax = 120
 
 var (
 	repository = os.DirFS("..")
@@ -135,7 +130,7 @@ func TestReadmeTableListsEveryPage(t *testing.T) {
 		}
 	}
 	for page := range all {
-		if strings.HasPrefix(page, "docs/") && page != movedPage && !slices.Contains(listed, page) {
+		if strings.HasPrefix(page, "docs/") && !slices.Contains(listed, page) {
 			t.Errorf("%s is missing from the README's table of pages", page)
 		}
 	}

@@ -138,7 +138,7 @@ var limitTests = map[string][]string{
 		"bench/memory.StoreLargerThanTheLimitStaysWithinIt",
 	},
 	"`read-budget`": {
-		"server/internal/response.BudgetIsFIFO", "tests/faults.ReadBudgetBoundsMemory",
+		"server/internal/response.BudgetIsFIFO", "server/rpc/faults.ReadBudgetBoundsMemory",
 	},
 	"`watch-window`": {
 		"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits",

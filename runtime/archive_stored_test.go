@@ -5,6 +5,7 @@ import (
 	"path"
 	"testing"
 
+	"sluice/internal/archive/replay"
 	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 )
@@ -22,15 +23,15 @@ func TestStoredArchivesAreRestored(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				var source ArchiveSource
+				var source replay.Source
 				source.URL = "testdata/archive-" + name
 				if path.Base(name) == "encrypted" {
 					source.IdentityFile = "testdata/archive-v1/key.txt"
 				}
 				histories(t, source, 1)
-				restoresTo(t, source, ArchiveTarget{Revision: 5}, hashes[0])
+				restoresTo(t, source, replay.Target{Revision: 5}, hashes[0])
 
-				cfg, _ := restoreArchive(t, source, ArchiveTarget{})
+				cfg, _ := restoreArchive(t, source, replay.Target{})
 				m := run(t, cfg)
 				defer stop(t, m)
 				view := m.View()

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/archive/replay"
 	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/fence"
@@ -28,7 +29,7 @@ func archiveBeside(cfg *Config) {
 }
 
 // inArchiveCluster runs a test on three members whose archive has its first base.
-func inArchiveCluster(t *testing.T, change func(*Config), test func(*testing.T, *cluster, ArchiveSource)) {
+func inArchiveCluster(t *testing.T, change func(*Config), test func(*testing.T, *cluster, replay.Source)) {
 	t.Helper()
 	inClusterSized(t, map[string]Mailboxes{"size 1": tiny}, 3, func(cfg *Config) {
 		archiveBeside(cfg)
@@ -51,23 +52,23 @@ func withArchive(t *testing.T, test func(*testing.T, Config)) {
 	})
 }
 
-func sourceOf(cfg Config) ArchiveSource {
-	return ArchiveSource{Location: cfg.Archive.Location}
+func sourceOf(cfg Config) replay.Source {
+	return replay.Source{Location: cfg.Archive.Location}
 }
 
-func histories(t *testing.T, source ArchiveSource, want int) []ArchiveHistory {
+func histories(t *testing.T, source replay.Source, want int) []replay.History {
 	t.Helper()
 	list, err := source.List(t.Context())
 	if err != nil || len(list) != want {
 		t.Fatalf("got %+v and %v, want %d histories", list, err, want)
 	}
-	err = source.Verify(t.Context(), func(v ArchiveVerdict) { expectErr(t, "verdict", v.Err, nil) })
+	err = source.Verify(t.Context(), func(v replay.Verdict) { expectErr(t, "verdict", v.Err, nil) })
 	expectErr(t, "verify", err, nil)
 	return list
 }
 
 // unbroken checks that the archive is one chain, from the first revision to the given one.
-func unbroken(t *testing.T, source ArchiveSource, revision int64) {
+func unbroken(t *testing.T, source replay.Source, revision int64) {
 	t.Helper()
 	ranges := histories(t, source, 1)[0].Ranges
 	if r := ranges[0]; len(ranges) != 1 || r.Bases != 1 || r.First.Revision != 1 || r.Last.Revision != revision {
@@ -76,7 +77,7 @@ func unbroken(t *testing.T, source ArchiveSource, revision int64) {
 }
 
 // restoreArchive restores a sole member without a bump, and returns its configuration.
-func restoreArchive(t *testing.T, source ArchiveSource, target ArchiveTarget) (Config, RestoreResult) {
+func restoreArchive(t *testing.T, source replay.Source, target replay.Target) (Config, RestoreResult) {
 	t.Helper()
 	cfg := testConfig(t, t.TempDir(), Mailboxes{})
 	cfg.UnsafeNoFsync, cfg.MappingBytes = true, 64<<20
@@ -89,7 +90,7 @@ func restoreArchive(t *testing.T, source ArchiveSource, target ArchiveTarget) (C
 	return cfg, result
 }
 
-func restoresTo(t *testing.T, source ArchiveSource, target ArchiveTarget, want kvHash) {
+func restoresTo(t *testing.T, source replay.Source, target replay.Target, want kvHash) {
 	t.Helper()
 	cfg, _ := restoreArchive(t, source, target)
 	m := run(t, cfg)
@@ -121,7 +122,7 @@ func uploaders(c *cluster) (list []int) {
 func TestArchiveHasNoGapAcrossLeaderKills(t *testing.T) {
 	slow.Test(t)
 	smallSegments := func(cfg *Config) { cfg.SegmentBytes = 64 << 10 }
-	inArchiveCluster(t, smallSegments, func(t *testing.T, c *cluster, s ArchiveSource) {
+	inArchiveCluster(t, smallSegments, func(t *testing.T, c *cluster, s replay.Source) {
 		var states []kvHash
 		for round := range 3 {
 			leader := c.leader()
@@ -147,13 +148,13 @@ func TestArchiveHasNoGapAcrossLeaderKills(t *testing.T) {
 		}
 		unbroken(t, s, states[2].revision)
 		for _, state := range states {
-			restoresTo(t, s, ArchiveTarget{Revision: state.revision}, state)
+			restoresTo(t, s, replay.Target{Revision: state.revision}, state)
 		}
 	})
 }
 
 func TestArchiveHasOnlyCommittedEntries(t *testing.T) {
-	inArchiveCluster(t, nil, func(t *testing.T, c *cluster, s ArchiveSource) {
+	inArchiveCluster(t, nil, func(t *testing.T, c *cluster, s replay.Source) {
 		old, followers := c.leader(), c.followers()
 		put(t, c.members[old], "k", "committed")
 		c.stop(followers[0])
@@ -180,13 +181,13 @@ func TestArchiveHasOnlyCommittedEntries(t *testing.T) {
 		expectErr(t, "rename", os.Rename(root, s.URL), nil)
 		time.Sleep(10 * time.Second)
 		unbroken(t, s, 3)
-		restoresTo(t, s, ArchiveTarget{}, hashOf(t, m))
+		restoresTo(t, s, replay.Target{}, hashOf(t, m))
 	})
 }
 
 func TestIdleClusterUploadsOnlyIdleRecords(t *testing.T) {
 	scrubbing := func(cfg *Config) { cfg.ScrubInterval, cfg.Archive.Keep = time.Second, 10*time.Second }
-	inArchiveCluster(t, scrubbing, func(t *testing.T, c *cluster, s ArchiveSource) {
+	inArchiveCluster(t, scrubbing, func(t *testing.T, c *cluster, s replay.Source) {
 		m := c.members[c.leader()]
 		put(t, m, "k", "v")
 		time.Sleep(5 * time.Second)
@@ -212,7 +213,7 @@ func TestIdleClusterUploadsOnlyIdleRecords(t *testing.T) {
 }
 
 func TestStoppingAllMembersFlushesTheArchive(t *testing.T) {
-	inArchiveCluster(t, nil, func(t *testing.T, c *cluster, s ArchiveSource) {
+	inArchiveCluster(t, nil, func(t *testing.T, c *cluster, s replay.Source) {
 		revision := put(t, c.members[0], "k", "v")
 		c.stopAll()
 		unbroken(t, s, revision)
@@ -224,7 +225,7 @@ func TestFollowerUploadsForALeaderWithoutArchive(t *testing.T) {
 		if cfg.Name == "m3" {
 			cfg.Archive = ArchiveOptions{}
 		}
-	}, func(t *testing.T, c *cluster, s ArchiveSource) {
+	}, func(t *testing.T, c *cluster, s replay.Source) {
 		time.Sleep(5 * time.Second)
 		expectErr(t, "transfer", c.members[c.leader()].MoveLeader(t.Context(), c.members[2].MemberID()), nil)
 		for round := range 2 {
@@ -241,7 +242,7 @@ func TestFollowerUploadsForALeaderWithoutArchive(t *testing.T) {
 }
 
 func TestFencedMembersUploadNothing(t *testing.T) {
-	inArchiveCluster(t, withoutScrubCalls, func(t *testing.T, c *cluster, s ArchiveSource) {
+	inArchiveCluster(t, withoutScrubCalls, func(t *testing.T, c *cluster, s replay.Source) {
 		c.members[c.leader()].fence.Raise(fence.DataDiffers, "")
 		time.Sleep(time.Second)
 		m := c.members[c.leader()]
@@ -284,7 +285,7 @@ func TestRestoreFromArchiveKeepsLeasesUsersAndRoles(t *testing.T) {
 		if before == after {
 			t.Fatal("the lease has not expired")
 		}
-		for target, want := range map[ArchiveTarget]string{{Time: at}: before, {}: after} {
+		for target, want := range map[replay.Target]string{{Time: at}: before, {}: after} {
 			restored, first := restoreArchive(t, sourceOf(cfg), target)
 			if _, second := restoreArchive(t, sourceOf(cfg), target); first.ClusterID != second.ClusterID {
 				t.Error("two restores of one point are different clusters")
@@ -318,7 +319,7 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 			return cfg
 		},
 		"a restore": func(t *testing.T, cfg Config, _ string) Config {
-			restored, _ := restoreArchive(t, sourceOf(cfg), ArchiveTarget{Revision: 3})
+			restored, _ := restoreArchive(t, sourceOf(cfg), replay.Target{Revision: 3})
 			restored.Recovery = cfg.Recovery
 			return restored
 		},
@@ -349,7 +350,7 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 
 				cfg = next(t, cfg, earlierCopy)
 				writeAndStop(t, cfg, "new", 1)
-				_, err := source.Rebuild(t.Context(), ArchiveTarget{}, filepath.Join(t.TempDir(), "db"))
+				_, err := source.Rebuild(t.Context(), replay.Target{}, filepath.Join(t.TempDir(), "db"))
 				behind := name != "a forced new cluster" && name != "a rollback that has overtaken the archive"
 				if behind != (err != nil) || behind && !strings.Contains(err.Error(), "--history") {
 					t.Errorf("without a choice of history: %v", err)
@@ -358,7 +359,7 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 				// Once all that is left of the new history is above the old one, it is the newest.
 				cfg.ForceNewCluster, cfg.Archive.Keep = false, time.Second
 				states = append(states, writeAndStop(t, cfg, "new", 6))
-				newest, err := source.Rebuild(t.Context(), ArchiveTarget{}, filepath.Join(t.TempDir(), "db"))
+				newest, err := source.Rebuild(t.Context(), replay.Target{}, filepath.Join(t.TempDir(), "db"))
 				if err != nil || newest.History == old.Name {
 					t.Errorf("the newest history is %q: %v", newest.History, err)
 				}
@@ -371,7 +372,7 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 							t.Errorf("the old history has changed from %+v to %+v", old.Ranges, h.Ranges)
 						}
 					}
-					restoresTo(t, source, ArchiveTarget{}, want)
+					restoresTo(t, source, replay.Target{}, want)
 				}
 			})
 		})
@@ -424,6 +425,6 @@ func TestDeadArchiveKeepsNoWALSegment(t *testing.T) {
 		if ranges := histories(t, sourceOf(cfg), 1)[0].Ranges; len(ranges) != 2 {
 			t.Errorf("want a new chain: %+v", ranges)
 		}
-		restoresTo(t, sourceOf(cfg), ArchiveTarget{}, hashOf(t, m))
+		restoresTo(t, sourceOf(cfg), replay.Target{}, hashOf(t, m))
 	})
 }

@@ -34,7 +34,7 @@ func (c *Config) places() restorable.Places {
 func (c *Config) self(cluster uint64, stored *members.Table) join.Self {
 	s := join.Self{
 		ClusterID: cluster, Stored: stored, Name: c.Name, PeerURLs: c.AdvertisePeerURLs,
-		Cluster: peerClient{c.Neighbours}.Cluster,
+		Cluster: c.Neighbours.Cluster,
 	}
 	if c.Auto != nil {
 		s.Transport = c.Auto.Transport

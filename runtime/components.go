@@ -24,7 +24,7 @@ import (
 func newRecovery(m *Member) *recovery.Workers {
 	c := &m.cfg
 	return recovery.New(recovery.Config{
-		Options: recovery.Options(c.Recovery), SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
+		Options: c.Recovery, SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
 		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
 		Auto: c.Auto, InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, Audit: c.Audit,
 		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
@@ -83,7 +83,7 @@ func (m *Member) buildRaftWorkers() {
 // buildLeases connects the expire stage to the cluster.
 func (m *Member) buildLeases() {
 	m.leases = leases.NewRouter(m.env, leases.RouterConfig{
-		Local: m.localLeases(), Peers: peerClient{m.cfg.Neighbours}, Network: &m.net, Raft: m.replicate,
+		Local: m.localLeases(), Peers: m.cfg.Neighbours, Network: &m.net, Raft: m.replicate,
 		Progress: m, Trail: m.meters.trails.Leases,
 	})
 	m.revoker = leases.NewRevoker(m.env, leases.RevokerConfig{
@@ -97,11 +97,11 @@ func (m *Member) buildLeases() {
 func (m *Member) buildMonitors() {
 	proposer := system.NewTimed(m.propose, m.cfg.Metrics.RequestDuration)
 	m.versions = monitor.NewVersions(m.env, monitor.VersionsConfig{
-		Raft: m.recovery, Store: m.apply, Proposer: proposer, Peers: peerClient{m.cfg.Neighbours},
+		Raft: m.recovery, Store: m.apply, Proposer: proposer, Peers: m.cfg.Neighbours,
 		Ready: m.ready, Version: m.cfg.Version, DowngradeCheck: m.cfg.DowngradeCheck,
 	})
 	m.corruption = monitor.NewCorruption(m.env, monitor.CorruptionConfig{
-		Raft: m.recovery, Store: m.apply, Peers: peerClient{m.cfg.Neighbours},
+		Raft: m.recovery, Store: m.apply, Peers: m.cfg.Neighbours,
 		Barrier: m.propose.Barrier, RaiseAlarm: m.recovery.RaiseCorrupt,
 		RequestScrub: func() { m.recovery.Scrubber.RequestPass() }, // the scrubber is built later
 		Interval:     m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
@@ -112,7 +112,7 @@ func (m *Member) buildMonitors() {
 	})
 	m.service = monitor.NewService(m.env, m.replicate, &m.net)
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{
-		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours}, Fenced: m.PeerFenced,
+		Raft: m.replicate, Store: m.apply, Peers: m.cfg.Neighbours, Fenced: m.PeerFenced,
 		Connected: func(id uint64) bool { return m.net.ConnectedFor(id, 0) },
 	})
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{

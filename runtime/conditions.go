@@ -6,7 +6,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/text"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // The thresholds of SluiceLeasesOverdue and SluiceViewHeld.
@@ -16,9 +16,9 @@ const (
 )
 
 // overdueLeases returns a probe for expired leases that wait to be revoked.
-func overdueLeases(metrics *tracing.Metrics) func() []condition.Condition {
+func overdueLeases(m *metrics.Metrics) func() []condition.Condition {
 	return func() []condition.Condition {
-		due := tracing.Value(metrics.Own.LeasesDue)
+		due := metrics.Value(m.Own.LeasesDue)
 		return condition.If(due > leasesDueMax,
 			condition.Leases.Warn("{member} has yet to revoke %.0f leases that have expired.", due))
 	}

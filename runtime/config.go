@@ -16,6 +16,7 @@ import (
 	"sluice/stages/persist/wal"
 	"sluice/stages/propose"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Config is one member. The daemon fills it from its flags; zero values are not defaults unless said.
@@ -117,12 +118,10 @@ type Config struct {
 	ApplyBytes       int64 // of committed entries that wait for apply; by default, there is no limit
 	ResponseBytesMax int64 // of the response of a transaction or delete; a write takes effect regardless
 	SnapshotBytes    int64 // of applied entries that trigger a snapshot before SnapshotCount does
-	// Deprecated: it has no effect; ResponseBytesMax alone limits watch responses.
-	MemoryBytes int64
 
 	Version members.Version // reported server version
 	Logger  *zap.Logger
-	Metrics *tracing.Metrics // nil discards
+	Metrics *metrics.Metrics // nil discards
 	Tracer  *tracing.Tracer  // is told of sampled requests and of what the member proposes itself; nil tells of nothing
 	// TrailBytes is what is kept for it of each kind of stamp; 0: tracing's default.
 	TrailBytes int
@@ -206,7 +205,7 @@ func (c Config) withDefaults() Config {
 		c.Audit = func(string, uint64) {}
 	}
 	if c.Metrics == nil {
-		c.Metrics = tracing.NewMetrics(false)
+		c.Metrics = metrics.New(false)
 	}
 	return c
 }

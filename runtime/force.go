@@ -20,7 +20,7 @@ import (
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // replayEntriesMax is the size of a batch in replayAlone.
@@ -30,7 +30,7 @@ const replayEntriesMax = 1000
 //
 // Even a sole voter gets a new revision, because nothing shows whether its directory is an old copy.
 func forceNewCluster(ctx context.Context, m *Member) error {
-	m.cfg.Metrics = tracing.NewMetrics(false) // the state is loaded again, and must be counted once
+	m.cfg.Metrics = metrics.New(false) // the state is loaded again, and must be counted once
 	m.applyIn = newCredited(mailbox.New[apply.Message](mailbox.Config{Name: "apply", Capacity: 1}), 1)
 	if err := m.buildApply(clientEdges{apply: discardApplied{}}); err != nil {
 		return err

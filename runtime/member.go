@@ -43,6 +43,7 @@ import (
 	"sluice/stages/replicate"
 	"sluice/stages/watch"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Member is one member of a cluster: all stages, connected. New builds it, Start runs it, Stop ends it.
@@ -135,7 +136,7 @@ func newMeters(trailBytes int) meters {
 	t := tracing.NewTrails(trailBytes)
 	all := tracing.NewStage("propose", nil) // what clients write passes through it
 	return meters{
-		clock: tracing.Clock, trails: t, requests: courtesy.Watch(all.Batches),
+		clock: tracing.Clock, trails: t, requests: courtesy.Watch(all.Meter().Batches),
 		propose: all, replicate: tracing.NewStage("replicate", t.Append),
 		persist: tracing.NewStage("persist", t.Persist), apply: tracing.NewStage("apply", t.Apply),
 		backend: tracing.NewStage("backend", t.Flush), watch: tracing.NewStage("watch", t.Watch),
@@ -143,8 +144,11 @@ func newMeters(trailBytes int) meters {
 	}
 }
 
-func (m meters) all() []*tracing.Stage {
-	return []*tracing.Stage{m.propose, m.replicate, m.persist, m.apply, m.backend, m.watch, m.expire}
+func (m meters) all() (list []*metrics.Stage) {
+	for _, s := range []*tracing.Stage{m.propose, m.replicate, m.persist, m.apply, m.backend, m.watch, m.expire} {
+		list = append(list, s.Meter())
+	}
+	return list
 }
 
 // build makes the stages and their workers, in this order:

@@ -17,11 +17,12 @@ import (
 	"sluice/stages/replicate"
 	"sluice/stages/watch"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Which of the exported metrics each stage feeds.
 
-func backendMetrics(x *tracing.Metrics) backend.Metrics {
+func backendMetrics(x *metrics.Metrics) backend.Metrics {
 	return backend.Metrics{
 		CommitSeconds: x.BackendCommit, RebalanceSeconds: x.BackendRebalance, SpillSeconds: x.BackendSpill,
 		WriteSeconds: x.BackendWrite, DefragSeconds: x.BackendDefrag, SnapshotSeconds: x.BackendSnapshot,
@@ -29,21 +30,21 @@ func backendMetrics(x *tracing.Metrics) backend.Metrics {
 	}
 }
 
-func persistMetrics(x *tracing.Metrics) persist.Metrics {
+func persistMetrics(x *metrics.Metrics) persist.Metrics {
 	return persist.Metrics{
 		WALFsync: x.WALFsync, WALWrite: x.WALWrite, WALBytes: x.WALBytes, SnapFsync: x.SnapFsync, SnapSave: x.SnapSave,
 		Snap: snap.Metrics{Encode: x.SnapMarshalling, DBFsync: x.SnapDBFsync, DBSave: x.SnapDBSave},
 	}
 }
 
-func proposeMetrics(x *tracing.Metrics) propose.Metrics {
+func proposeMetrics(x *metrics.Metrics) propose.Metrics {
 	return propose.Metrics{
 		Pending: x.ProposalsPending, Failed: x.ProposalsFailed, Repeated: x.Own.ProposalsRepeated,
 		SlowReads: x.SlowReadIndexes, FailedReads: x.ReadIndexesFailed,
 	}
 }
 
-func replicateMetrics(x *tracing.Metrics) replicate.Metrics {
+func replicateMetrics(x *metrics.Metrics) replicate.Metrics {
 	return replicate.Metrics{
 		HasLeader: x.HasLeader, IsLeader: x.IsLeader, LeaderChanges: x.LeaderChanges, Committed: x.ProposalsCommitted,
 		LeaderLosses:  x.Own.LeaderLosses,
@@ -55,7 +56,7 @@ func replicateMetrics(x *tracing.Metrics) replicate.Metrics {
 	}
 }
 
-func storeMetrics(x *tracing.Metrics) mvcc.Metrics {
+func storeMetrics(x *metrics.Metrics) mvcc.Metrics {
 	return mvcc.Metrics{
 		Puts: x.Puts, Deletes: x.Deletes, Txns: x.Txns, Ranges: x.Ranges,
 		PutBytes: x.PutBytes, CompactionKeys: x.CompactedKeys, CachedBytes: x.Own.ValueCacheBytes,
@@ -66,7 +67,7 @@ func storeMetrics(x *tracing.Metrics) mvcc.Metrics {
 	}
 }
 
-func applyMetrics(x *tracing.Metrics) apply.Metrics {
+func applyMetrics(x *metrics.Metrics) apply.Metrics {
 	return apply.Metrics{
 		Duration: applyDurations(x.ApplyDuration),
 		Alarm: func(member uint64, typ pb.AlarmType, raised bool) {
@@ -103,7 +104,7 @@ func applyDurations(vec *prometheus.HistogramVec) func(op string, success bool, 
 	}
 }
 
-func watchMetrics(x *tracing.Metrics) watch.Metrics {
+func watchMetrics(x *metrics.Metrics) watch.Metrics {
 	watchers, lag := x.Own.WatchersBy.WithLabelValues, x.Own.WatchLag.WithLabelValues
 	return watch.Metrics{
 		Streams: x.WatchStreams, Watchers: x.Watchers, SlowWatchers: x.SlowWatchers,
@@ -115,7 +116,7 @@ func watchMetrics(x *tracing.Metrics) watch.Metrics {
 	}
 }
 
-func expireMetrics(x *tracing.Metrics) expire.Metrics {
+func expireMetrics(x *metrics.Metrics) expire.Metrics {
 	return expire.Metrics{Renewed: x.LeasesRenewed, Expired: x.LeasesExpired, Due: x.Own.LeasesDue}
 }
 
@@ -128,7 +129,7 @@ func (m *Member) setLive() {
 			return fn(view)
 		}
 	}
-	m.cfg.Metrics.SetLive(tracing.Live{
+	m.cfg.Metrics.SetLive(metrics.Live{
 		AuthRevision:         ofView(func(v *apply.View) int64 { return int64(v.Auth.Revision()) }),
 		CurrentRevision:      ofView(func(v *apply.View) int64 { return v.KV.Revision() }),
 		CompactRevision:      ofView(func(v *apply.View) int64 { return v.KV.CompactRevision() }),

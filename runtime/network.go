@@ -258,10 +258,10 @@ type Neighbours interface {
 }
 
 // NeighbourMember is an entry of a peer's member list, with the fields ID, PeerURLs, IsLearner, Name and ClientURLs.
-type NeighbourMember remote.Member
+type NeighbourMember = remote.Member
 
 // NeighbourHash is a peer's HashKV response: its current Revision, and HashRevision, CompactRevision and Hash.
-type NeighbourHash remote.Hash
+type NeighbourHash = remote.Hash
 
 // nobody is the neighbourhood of a member that was given none: it does not answer.
 type nobody struct{}

@@ -12,7 +12,7 @@ import (
 	"sluice/internal/testkit/slow"
 	"sluice/runtime/longtest"
 	"sluice/stages/replicate/peer"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // slowDatabases counts the databases that a member is sent, and takes each of them only once the test allows it.
@@ -48,7 +48,7 @@ func TestJoinerGetsOneSnapshot(t *testing.T) {
 	bases := map[string]*slowDatabases{}
 	change := func(c *Config) {
 		c.LogBytes, c.CatchUpEntries, c.SnapshotCount, c.SegmentBytes = bound, 50, 100, 256<<10
-		c.Metrics = tracing.NewMetrics(false)
+		c.Metrics = metrics.New(false)
 		d := &slowDatabases{arrived: make(chan struct{}, 100), allowed: make(chan struct{})}
 		bases[c.Name] = d
 		network := c.Network

@@ -2,33 +2,16 @@ package runtime
 
 import (
 	"context"
-	"time"
 
 	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/recovery"
 	"sluice/runtime/internal/recovery/health"
 	"sluice/stages/apply/members"
 )
 
 // Recovery configures how a member detects damage, replaces lost members and keeps backups. The zero value turns
 // all of it off.
-type Recovery struct {
-	LearnerFirst     bool          // add new members as learners, and promote them once they are stable
-	LearnerRole      string        // "voter", "standby" or "replica"; empty means "voter"
-	ReplaceDeadAfter time.Duration // silence after which a standby replaces a voter
-
-	BackupDir      string
-	BackupInterval time.Duration
-	BackupKeep     int // number of this member's backups to keep; 0 keeps all
-
-	Archive ArchiveOptions
-
-	ScrubInterval time.Duration // pause between scrub passes
-	AutoRepair    bool
-	AutoDefrag    bool
-
-	CompactNearQuota bool          // compact when the database nears its quota
-	CompactRetention time.Duration // of history, which those compactions keep
-}
+type Recovery = recovery.Options
 
 // ErrFenced rejects work that depends on the data of a fenced member.
 var ErrFenced = fence.ErrFenced

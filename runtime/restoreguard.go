@@ -9,7 +9,7 @@ import (
 
 func newRestoreGuard(m *Member) *restore.Guard {
 	return restore.NewGuard(m.env, restore.GuardConfig{
-		ClusterID: m.boot.ClusterID, Cluster: peerClient{m.cfg.Neighbours}.Cluster,
+		ClusterID: m.boot.ClusterID, Cluster: m.cfg.Neighbours.Cluster,
 		Members: func() []members.Member { return m.boot.KnownMembers(m.apply.Tables().Members) },
 		Empty:   func() bool { return m.apply.Revision() <= 1 },
 	})

@@ -22,7 +22,7 @@ func (c *Config) storageConfig(volumes *space.Volumes) bootstrap.Config {
 	return bootstrap.Config{
 		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, Version: c.Version, Logger: c.Logger,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.NewCluster,
-		Peers: peerClient{c.Neighbours}, RequestTimeout: c.requestTimeout(), Resolver: c.Resolver,
+		Peers: c.Neighbours, RequestTimeout: c.requestTimeout(), Resolver: c.Resolver,
 		LookUp: c.LookUp, Founders: c.Founders, Forced: c.ForceNewCluster, LearnersMax: c.LearnersMax,
 		DataDir: c.DataDir, MemberDir: c.memberDir(), SnapDir: c.snapDir(), CheckNothingSaved: c.savedStateCheck(),
 		Backend: backend.Config{

@@ -297,7 +297,7 @@ func networkLoops() []loop {
 		{name: "list-watcher", finding: condition.OtherCluster, run: func(m *Member) runFunc {
 			return join.Rivals{
 				Env: m.env, Name: m.cfg.Name, InitialCluster: m.cfg.InitialCluster, ClusterID: m.boot.ClusterID,
-				Members: m.net.Members, Cluster: peerClient{m.cfg.Neighbours}.Cluster,
+				Members: m.net.Members, Cluster: m.cfg.Neighbours.Cluster,
 			}.Run
 		}},
 		{name: "lineage-keeper", finding: condition.OtherCluster, run: func(m *Member) runFunc {

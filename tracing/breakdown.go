@@ -41,7 +41,7 @@ type weightedTrip struct {
 	weight float64
 }
 
-func newBreakdown(m *TraceMetrics, home *atomic.Pointer[Home]) *breakdown {
+func newBreakdown(m *metrics.TraceMetrics, home *atomic.Pointer[Home]) *breakdown {
 	b := &breakdown{home: home, meters: (*metrics.TraceMetrics)(m), series: map[[2]string]prometheus.Counter{}}
 	b.seconds = b.meters.PartSeconds(b.flush)
 	return b

@@ -95,7 +95,7 @@ func (o *overload) checkCounts() {
 			judged.Count, judged.Seconds, sent, slow.Seconds)
 	}
 	var surveyed float64
-	for _, seconds := range o.metrics[0].Metrics.Trace.Blame() {
+	for _, seconds := range o.metrics[0].Trace.Blame() {
 		surveyed += seconds
 	}
 	if math.Abs(surveyed/slow.Seconds-1) > 0.01 {

@@ -12,12 +12,13 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 
 	"sluice/mailbox"
+	"sluice/tracing/metrics"
 )
 
 // An exemplar stands in the bucket that counts its request, in the protobuf exposition only: the text is that of
 // version 0.0.4, which has none.
 func TestExemplarsAreInProtobufOnly(t *testing.T) {
-	m := NewMetrics(false)
+	m := metrics.New(false)
 	const trace = "0af7651916cd43dd8448eb211c80319c"
 	took := 3 * time.Millisecond
 	m.Own.RaftQuorum.Add(took)
@@ -71,8 +72,8 @@ func TestDiskTimesStandApart(t *testing.T) {
 	persist, apply := NewStage("persist", nil), NewStage("apply", nil)
 	persist.Record(Stamp{In: 0, Out: int64(5 * time.Millisecond), Write: time.Millisecond, Sync: 3 * time.Millisecond})
 	apply.Record(Stamp{In: 0, Out: int64(5 * time.Millisecond)})
-	m := NewMetrics(false)
-	m.SetFlow(func() []mailbox.Metered { return nil }, []*Stage{persist, apply})
+	m := metrics.New(false)
+	m.SetFlow(func() []mailbox.Metered { return nil }, []*metrics.Stage{persist.Meter(), apply.Meter()})
 	families := gather(t, m)
 	for name, want := range map[string]float64{"sluice_stage_fsync_seconds": 0.003, "sluice_stage_write_seconds": 0.001} {
 		list := families[name].GetMetric()
@@ -84,9 +85,9 @@ func TestDiskTimesStandApart(t *testing.T) {
 
 // A traced request leads to its trace from the buckets that it lies in, and from no others.
 func TestTracedRequestIsShown(t *testing.T) {
-	m := NewMetrics(false)
+	m := metrics.New(false)
 	persist := NewStage("persist", nil)
-	m.SetFlow(func() []mailbox.Metered { return nil }, []*Stage{persist})
+	m.SetFlow(func() []mailbox.Metered { return nil }, []*metrics.Stage{persist.Meter()})
 	m.RPC("unary", "etcdserverpb.KV", "Put").Took.Add(9 * time.Millisecond)
 	m.RPC("unary", "etcdserverpb.KV", "Range").Took.Add(9 * time.Millisecond)
 	persist.Record(Stamp{Out: int64(7 * time.Millisecond), Sync: 6 * time.Millisecond})

@@ -227,7 +227,7 @@ func (t *Tracer) admits(priority sampling.Priority, c *Context) bool {
 // Exporter has it.
 type exporterBuffer struct {
 	Exporter
-	metrics *TraceMetrics
+	metrics *metrics.TraceMetrics
 }
 
 func (exporterBuffer) Flush()                        {}

@@ -15,16 +15,17 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"sluice/mailbox"
+	"sluice/tracing/metrics"
 )
 
 // touched returns all families of a fresh Metrics, each vector given one series.
-func touched(t *testing.T, extensive bool) (*Metrics, map[string]*dto.MetricFamily) {
+func touched(t *testing.T, extensive bool) (*metrics.Metrics, map[string]*dto.MetricFamily) {
 	t.Helper()
-	m := NewMetrics(extensive)
+	m := metrics.New(extensive)
 	touch(t, reflect.ValueOf(m).Elem())
 	touch(t, reflect.ValueOf(m.Peers).Elem())
 	m.RPC("unary", "etcdserverpb.KV", "Put")
-	m.SetLive(Live{ClusterVersion: func() string { return "3.7.0" }})
+	m.SetLive(metrics.Live{ClusterVersion: func() string { return "3.7.0" }})
 	return m, gather(t, m)
 }
 
@@ -57,7 +58,7 @@ func labels(c prometheus.Collector) []string {
 	return slices.Repeat([]string{"x"}, strings.Count(list, ",")+1)
 }
 
-func gather(t *testing.T, m *Metrics) map[string]*dto.MetricFamily {
+func gather(t *testing.T, m *metrics.Metrics) map[string]*dto.MetricFamily {
 	t.Helper()
 	list, err := m.Registry().Gather()
 	if err != nil {
@@ -145,7 +146,7 @@ func TestBuckets(t *testing.T) {
 }
 
 func TestRPCPresetsEveryCode(t *testing.T) {
-	m := NewMetrics(false)
+	m := metrics.New(false)
 	put := m.RPC("unary", "etcdserverpb.KV", "Put")
 	put.Handled(codes.NotFound)
 	put.Handled(codes.Code(99))
@@ -167,12 +168,12 @@ func TestRPCPresetsEveryCode(t *testing.T) {
 }
 
 func TestLiveValues(t *testing.T) {
-	m := NewMetrics(false)
+	m := metrics.New(false)
 	value := func(name string) float64 { return gather(t, m)[name].GetMetric()[0].GetGauge().GetValue() }
 	if got := value("etcd_debugging_mvcc_compact_revision"); got != -1 {
 		t.Errorf("compact revision before the start is %g, want -1", got)
 	}
-	m.SetLive(Live{CompactRevision: func() int64 { return 7 }, DBSize: func() int64 { return 4096 }})
+	m.SetLive(metrics.Live{CompactRevision: func() int64 { return 7 }, DBSize: func() int64 { return 4096 }})
 	if got := value("etcd_debugging_mvcc_compact_revision"); got != 7 {
 		t.Errorf("compact revision %g, want 7", got)
 	}
@@ -201,10 +202,10 @@ func TestFlow(t *testing.T) {
 	stage.Record(Stamp{In: 1000, Out: 4000, Count: 3, Bytes: 10})
 	stage.Record(Stamp{In: 1000, Out: 1500, Count: 1, Bytes: 1})
 
-	m := NewMetrics(false)
-	m.SetFlow(func() []mailbox.Metered { return []mailbox.Metered{box} }, []*Stage{stage})
-	m.AddTurns("client", func() Turns { return Turns{Waiting: 1} })
-	m.AddTurns("client", func() Turns { return Turns{Waiting: 5, Bytes: 600, Clients: 3} })
+	m := metrics.New(false)
+	m.SetFlow(func() []mailbox.Metered { return []mailbox.Metered{box} }, []*metrics.Stage{stage.Meter()})
+	m.AddTurns("client", func() metrics.Turns { return metrics.Turns{Waiting: 1} })
+	m.AddTurns("client", func() metrics.Turns { return metrics.Turns{Waiting: 5, Bytes: 600, Clients: 3} })
 	families := gather(t, m)
 	for name, want := range map[string]float64{
 		"sluice_turns_waiting": 5, "sluice_turns_bytes": 600, "sluice_turns_clients": 3,

@@ -58,7 +58,7 @@ type counters struct {
 	unexaminedCount, unexaminedSeconds prometheus.Counter
 }
 
-func newCounters(m *TraceMetrics) counters {
+func newCounters(m *metrics.TraceMetrics) counters {
 	c := counters{answered: m.Asked.WithLabelValues("answered"), failed: m.Asked.WithLabelValues("failed")}
 	for k := keepSampled; k < keeps; k++ {
 		c.kept[k] = m.Kept.WithLabelValues(k.String())
@@ -97,7 +97,7 @@ func (c *counters) asked(n int, answered bool) {
 }
 
 // addExemplars links the histogram buckets that counted a request to its trace.
-func addExemplars(to *TraceMetrics, trip *Trip, pieces []piece, wall int64) {
+func addExemplars(to *metrics.TraceMetrics, trip *Trip, pieces []piece, wall int64) {
 	if !trip.Context.Valid() {
 		return
 	}

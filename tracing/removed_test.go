@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"sluice/tracing/metrics"
 )
 
 // homeAmong returns member 1's view of a cluster with a given leader, in which only members 1 and 2 remain.
@@ -16,7 +18,7 @@ func homeAmong(leader uint64) *Home {
 }
 
 func TestSeriesAboutRemovedMembersAreBounded(t *testing.T) {
-	metrics := NewMetrics(false)
+	metrics := metrics.New(false)
 	tracer := NewTracer(Config{Name: "m1", Metrics: metrics.Trace})
 	for _, leader := range []uint64{2, 0xa, 0xb, 0xc} {
 		home := homeAmong(leader)

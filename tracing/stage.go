@@ -55,9 +55,6 @@ func NewStage(name string, trail *Trail) *Stage {
 	return &Stage{meter: metrics.NewStage(name), trail: trail}
 }
 
-// Name returns the stage's name.
-func (s *Stage) Name() string { return s.meter.Name() }
-
 // Record adds one batch. A nil Stage discards it.
 func (s *Stage) Record(st Stamp) {
 	if s == nil {
@@ -69,22 +66,5 @@ func (s *Stage) Record(st Stamp) {
 	s.trail.Record(st)
 }
 
-// Batches is how many there have been.
-func (s *Stage) Batches() uint64 { return s.meter.Batches() }
-
-// Reading is a copy of a Stage's histograms. Counters only grow.
-type Reading struct {
-	Name                  string
-	Batches, Items, Bytes uint64
-	Service, Write, Sync  DurationsReading
-	Sizes                 [Buckets]uint64
-}
-
-// Read copies the histograms.
-func (s *Stage) Read() Reading {
-	r := s.meter.Read()
-	return Reading{
-		Name: r.Name, Batches: r.Batches, Items: r.Items, Bytes: r.Bytes, Sizes: r.Sizes,
-		Service: DurationsReading(r.Service), Write: DurationsReading(r.Write), Sync: DurationsReading(r.Sync),
-	}
-}
+// Meter returns the stage's histograms.
+func (s *Stage) Meter() *metrics.Stage { return s.meter }

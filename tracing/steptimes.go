@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"sluice/internal/steps"
+	"sluice/tracing/metrics"
 )
 
 // StepTimes returns sluice_request_part_seconds_total by step, without the samples of the last moment.
@@ -21,9 +22,9 @@ func (t *Tracer) StepTimes() []steps.Time {
 			i, times = len(times), append(times, steps.Time{Name: step})
 		}
 		if state == "waiting" {
-			times[i].Waiting = Value(counter)
+			times[i].Waiting = metrics.Value(counter)
 		} else {
-			times[i].Working = Value(counter)
+			times[i].Working = metrics.Value(counter)
 		}
 	}
 	return times

@@ -18,6 +18,7 @@ import (
 	"sluice/mailbox"
 	"sluice/tracing/internal/budget"
 	"sluice/tracing/internal/sampling"
+	"sluice/tracing/metrics"
 )
 
 const (
@@ -38,15 +39,15 @@ type Config struct {
 	Name     string // of the member
 	Address  string // of the server, as its spans name it: host and port of a client URL
 	Port     int64
-	Slow     time.Duration // 0: no request is slow
-	Queued   time.Duration // in propose's queue, 0: none was queued long
-	Samples  int           // of a million requests whose client has not decided it
-	Spans    int           // a second, at most, of requests sampled at the head
-	Mailbox  int           // requests that may wait to be told of; 0: 4096
-	Beat     time.Duration // between a leader's heartbeats
-	Exporter Exporter      // nil: there are records, but no spans
-	Logger   *zap.Logger   // nil discards
-	Metrics  *TraceMetrics // nil discards
+	Slow     time.Duration         // 0: no request is slow
+	Queued   time.Duration         // in propose's queue, 0: none was queued long
+	Samples  int                   // of a million requests whose client has not decided it
+	Spans    int                   // a second, at most, of requests sampled at the head
+	Mailbox  int                   // requests that may wait to be told of; 0: 4096
+	Beat     time.Duration         // between a leader's heartbeats
+	Exporter Exporter              // nil: there are records, but no spans
+	Logger   *zap.Logger           // nil discards
+	Metrics  *metrics.TraceMetrics // nil discards
 	// IgnoreParent applies Samples to every request, whatever the client's traceparent says about sampling.
 	IgnoreParent bool
 	// Buffer, if set, receives the spans instead of Exporter.
@@ -122,7 +123,7 @@ type Tracer struct {
 func NewTracer(cfg Config) *Tracer {
 	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	if cfg.Metrics == nil {
-		cfg.Metrics = NewMetrics(false).Trace
+		cfg.Metrics = metrics.New(false).Trace
 	}
 	if cfg.Mailbox <= 0 {
 		cfg.Mailbox = mailboxDefault

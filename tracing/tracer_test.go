@@ -18,6 +18,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/tracing/internal/sampling"
+	"sluice/tracing/metrics"
 )
 
 // kept is an exporter that keeps what it is given.
@@ -41,7 +42,7 @@ type members struct {
 	tracers []*Tracer
 	trails  []*Trails
 	spans   []*kept
-	metrics []*Metrics
+	metrics []*metrics.Metrics
 	silent  map[uint64]bool // members that do not answer
 	asked   int
 }
@@ -52,7 +53,7 @@ func newMembers(t *testing.T, change func(*Config)) *members {
 	ms := &members{t: t, silent: map[uint64]bool{}}
 	fellows := []Fellow{{1, "m1", true}, {2, "m2", true}, {3, "m3", true}, {4, "etcd", false}}
 	for i := range 3 {
-		metrics, spans, trails := NewMetrics(false), &kept{}, NewTrails(0)
+		metrics, spans, trails := metrics.New(false), &kept{}, NewTrails(0)
 		cfg := Config{
 			Name: fellows[i].Name, Address: "localhost", Port: 2379, Slow: 100 * time.Millisecond, Queued: 50 * time.Millisecond,
 			Spans: 10_000, Beat: 100 * time.Millisecond, Exporter: spans, Metrics: metrics.Trace,

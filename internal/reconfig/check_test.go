@@ -16,7 +16,7 @@ import (
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // noRecords is an empty database that discards writes.
@@ -254,13 +254,13 @@ func TestLeaderCountsEachForwardedPromotionOnceItHasAnOutcome(t *testing.T) {
 		for _, change := range []replicate.Change{dead, dead, overdue, ready} {
 			_, _ = checker.Check(change)
 		}
-		if n := tracing.Value(checker.Promoted); n != 0 {
+		if n := metrics.Value(checker.Promoted); n != 0 {
 			t.Errorf("%v promotions are counted before they are applied", n)
 		}
 		checker.Count(ready.ConfChange, nil)
 	}
 	refused := checker.NotPromoted.WithLabelValues(members.ErrLearnerNotReady.Error())
-	if ok, failed := tracing.Value(checker.Promoted), tracing.Value(refused); ok != 1 || failed != 1 {
+	if ok, failed := metrics.Value(checker.Promoted), metrics.Value(refused); ok != 1 || failed != 1 {
 		t.Errorf("counted %v successes and %v failures, want one each", ok, failed)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime"
+	"sluice/internal/usage"
 	"sluice/runtime/settings"
 	"sluice/server/internal/browser"
 	"sluice/server/internal/caller"
@@ -54,7 +54,7 @@ type Config struct {
 	Forget   func(names []string) error        // removes the saved values of these settings
 	Describe func(values []settings.Value)     // fills in Value.Restart
 	// Usage serves UsagePath.
-	Usage func(ctx context.Context, q runtime.UsageQuery) (runtime.UsageReport, error)
+	Usage func(ctx context.Context, q usage.Query) (usage.Report, error)
 	// ArchiveBase serves ArchiveBasePath.
 	ArchiveBase func(ctx context.Context) (index uint64, err error)
 	// CheckCertificate returns nil if the client certificate of the request with this context identifies root. It is

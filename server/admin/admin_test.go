@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/adminsocket"
 )
 
 // bench is the handlers over one setting.
@@ -135,7 +136,7 @@ func TestListen(t *testing.T) {
 	}
 	left.SetUnlinkOnClose(false)
 	left.Close()
-	l, err := Listen(t.Context(), dir)
+	l, err := (adminsocket.Options{DataDir: dir}).Listen(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,13 +162,13 @@ func TestListen(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(other, SocketName), []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Listen(t.Context(), other); err == nil || !strings.Contains(err.Error(), "not a socket") {
+	if _, err := (adminsocket.Options{DataDir: other}).Listen(t.Context()); err == nil || !strings.Contains(err.Error(), "not a socket") {
 		t.Errorf("in place of a file: %v", err)
 	}
 	if text, err := os.ReadFile(filepath.Join(other, SocketName)); err != nil || string(text) != "mine" {
 		t.Errorf("the file is %q, %v", text, err)
 	}
-	if _, err := Listen(t.Context(), filepath.Join(dir, strings.Repeat("x", 108))); err == nil ||
+	if _, err := (adminsocket.Options{DataDir: filepath.Join(dir, strings.Repeat("x", 108))}).Listen(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "at most") {
 		t.Errorf("a long path: %v", err)
 	}

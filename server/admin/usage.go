@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"sluice/runtime"
+	"sluice/internal/usage"
 )
 
 // UsagePath is where the usage by prefix is, with the parameters prefix, depth and limit. It is read-only, under the
@@ -22,7 +22,7 @@ func (cfg Config) serveUsage(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	values := r.URL.Query()
-	q := runtime.UsageQuery{Prefix: values.Get("prefix")}
+	q := usage.Query{Prefix: values.Get("prefix")}
 	for name, field := range map[string]*int{"depth": &q.Depth, "limit": &q.Limit} {
 		var err error
 		if *field, err = strconv.Atoi(cmp.Or(values.Get(name), "0")); err != nil {

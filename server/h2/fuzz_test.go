@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/encoding"
 
 	"sluice/server/h2"
-	"sluice/server/rpc"
+	"sluice/server/internal/response"
 )
 
 // Whatever a client sends, the server neither panics nor hangs nor keeps a buffer, and all that it says is made of
@@ -22,7 +22,7 @@ func FuzzConnection(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, says []byte) {
-		pool := rpc.NewPoisonPool()
+		pool := response.NewPoisonPool()
 		s := h2.New(h2.Config{
 			Codec: encoding.GetCodecV2("proto"), Buffers: pool, MessageBytesMax: 1 << 16, StreamsMax: 100,
 			Settled: []string{"/test.World/Settled"},

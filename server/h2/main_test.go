@@ -31,7 +31,7 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/server/h2"
-	"sluice/server/rpc"
+	"sluice/server/internal/response"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -262,7 +262,7 @@ func native(t testing.TB, options ...func(*h2.Config)) *served {
 // nativeWeb is native with a handler of what is not gRPC.
 func nativeWeb(t testing.TB, web http.Handler, options ...func(*h2.Config)) *served {
 	t.Helper()
-	pool := rpc.NewPoisonPool()
+	pool := response.NewPoisonPool()
 	cfg := h2.Config{
 		Codec: encoding.GetCodecV2("proto"), Buffers: pool, MessageBytesMax: messages, Handshake: patience,
 		WorkersIdle: 4, Settled: []string{"/test.World/Settled"},

@@ -20,6 +20,7 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/runtime"
+	"sluice/server/internal/transport"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
 )
@@ -49,7 +50,7 @@ func startMember(t testing.TB) (address string) {
 	case <-member.Done():
 		t.Fatal(member.Stop(context.Background()))
 	}
-	endpoints, err := rpc.Listen(t.Context(), rpc.ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}})
+	endpoints, err := transport.Listen(t.Context(), transport.ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

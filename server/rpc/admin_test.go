@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/reconfig"
+	"sluice/server/internal/transport"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
@@ -65,7 +66,7 @@ func TestSnapshot(t *testing.T) {
 }
 
 func TestMaintenance(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.StopOnDefrag = true })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.StopOnDefrag = true })
 	conn := s.dial(t)
 	mt, ctx := pb.NewMaintenanceClient(conn), within(t)
 	_, err := mt.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: 99})
@@ -421,7 +422,7 @@ func TestCommonNameIdentity(t *testing.T) {
 	rootCert, unknown := a.issue("root"), a.issue("nobody")
 	o := a.options()
 	o.TrustedCAFile, o.ClientCertAuth = filepath.Join(a.dir, "ca.pem"), true
-	s := newServer(t, withTLS(a.server(o)), func(c *Config, _ *ListenConfig) { c.ClientCertAuth = true })
+	s := newServer(t, withTLS(a.server(o)), func(c *Config, _ *transport.ListenConfig) { c.ClientCertAuth = true })
 	local, err := s.DialLocal()
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"path/filepath"
 	"testing"
+
+	"sluice/server/internal/transport"
 )
 
 // A TLS address that is not a client's tells of the handshakes that fail, and serves others meanwhile.
@@ -17,7 +19,7 @@ func TestBindTellsOfRejected(t *testing.T) {
 	o := a.options()
 	o.TrustedCAFile = filepath.Join(a.dir, "ca.pem")
 	told := make(chan error, 1)
-	l, err := ListenConfig{
+	l, err := transport.ListenConfig{
 		TLS: a.server(o), Rejected: func(_ net.Conn, _ tls.ConnectionState, err error) { told <- err },
 	}.Bind(within(t), url.URL{Scheme: "https", Host: "127.0.0.1:0"})
 	if err != nil {

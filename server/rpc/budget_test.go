@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 )
 
 // fill puts n keys of 100 KiB each.
@@ -67,7 +68,7 @@ func stall(t *testing.T, s *testServer) net.Conn {
 // connection, and a client that goes away frees its share at once: those who wait for it are served (design.md
 // section 4).
 func TestStalledReader(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) {
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
 		c.ReadBudgetBytes = 1 << 20
 		c.ReadStall = 300 * time.Millisecond
 	})
@@ -131,7 +132,7 @@ func onlyCallReset(t *testing.T, c net.Conn) {
 
 // What waits for the budget ends with its client's deadline.
 func TestBudgetDeadline(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ReadBudgetBytes = 1 << 20 })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.ReadBudgetBytes = 1 << 20 })
 	fill(t, s, 9)
 	all, err := s.budget.Acquire(context.Background(), response.Requester{}, 1<<20, new(response.Pool))
 	if err != nil {

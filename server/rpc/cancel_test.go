@@ -17,6 +17,7 @@ import (
 
 	"sluice/runtime/longtest"
 	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 )
 
 // free waits until all of b is free, collecting garbage meanwhile.
@@ -60,7 +61,7 @@ func readAll(ctx context.Context, t *testing.T, kv pb.KVClient, want int) error 
 // Completed and cancelled reads both return their share of the read budget, and the connection stays usable.
 func TestCancelledReadsGiveTheirShareBack(t *testing.T) {
 	const keys = 9
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ReadBudgetBytes = 64 << 20 })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.ReadBudgetBytes = 64 << 20 })
 	fill(t, s, keys)
 	kv := s.kv(t)
 	if err := readAll(within(t), t, kv, keys); err != nil {

@@ -5,6 +5,8 @@ import (
 	"net"
 	"path/filepath"
 	"testing"
+
+	"sluice/server/internal/tlsconfig"
 )
 
 // shake connects two members: both ends' errors, after a byte from the server has shown that it took the client.
@@ -45,14 +47,16 @@ func TestClientTLS(t *testing.T) {
 	a.issue("member", "127.0.0.1")
 	a.issue("elsewhere", "member.example")
 	alien.issue("server", "127.0.0.1")
-	pair := func(a *authority, name string) func(*TLSOptions) {
-		return func(o *TLSOptions) {
+	pair := func(a *authority, name string) func(*tlsconfig.Options) {
+		return func(o *tlsconfig.Options) {
 			o.CertFile, o.KeyFile = filepath.Join(a.dir, name+".pem"), filepath.Join(a.dir, name+"-key.pem")
 		}
 	}
-	names := func(cns ...string) func(*TLSOptions) { return func(o *TLSOptions) { o.AllowedCNs = cns } }
-	hosts := func(hs ...string) func(*TLSOptions) { return func(o *TLSOptions) { o.AllowedHostnames = hs } }
-	options := func(change ...func(*TLSOptions)) TLSOptions {
+	names := func(cns ...string) func(*tlsconfig.Options) { return func(o *tlsconfig.Options) { o.AllowedCNs = cns } }
+	hosts := func(hs ...string) func(*tlsconfig.Options) {
+		return func(o *tlsconfig.Options) { o.AllowedHostnames = hs }
+	}
+	options := func(change ...func(*tlsconfig.Options)) tlsconfig.Options {
 		o := a.options()
 		o.TrustedCAFile = filepath.Join(a.dir, "ca.pem")
 		for _, c := range change {
@@ -62,12 +66,12 @@ func TestClientTLS(t *testing.T) {
 	}
 	for _, c := range []struct {
 		what           string
-		server, client TLSOptions
+		server, client tlsconfig.Options
 		any, ok        bool
 	}{
 		{"one pair for all", options(), options(), false, true},
 		{"pair of its own", options(), options(pair(a, "member")), false, true},
-		{"no pair", options(), options(func(o *TLSOptions) { o.CertFile, o.KeyFile = "", "" }), false, false},
+		{"no pair", options(), options(func(o *tlsconfig.Options) { o.CertFile, o.KeyFile = "", "" }), false, false},
 		{"another authority's client", options(), options(pair(alien, "server")), false, false},
 		{"another authority's server", options(pair(alien, "server")), options(), false, false},
 		{"another place", options(pair(a, "elsewhere")), options(), false, false},
@@ -80,7 +84,7 @@ func TestClientTLS(t *testing.T) {
 		{"server's host is not listed", options(), options(hosts("member.example")), false, false},
 		{"client's host is not listed", options(hosts("other")), options(), false, false},
 	} {
-		client, err := ClientTLS(c.client, c.any)
+		client, err := tlsconfig.Client(c.client, c.any)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,12 +95,12 @@ func TestClientTLS(t *testing.T) {
 			t.Errorf("%s: %v, %v", c.what, serverErr, clientErr)
 		}
 	}
-	for _, o := range []TLSOptions{
+	for _, o := range []tlsconfig.Options{
 		{CertFile: "/nowhere", KeyFile: "/nowhere"},
 		{TrustedCAFile: "/nowhere"},
 		{TrustedCAFile: filepath.Join(a.dir, "server-key.pem")},
 	} {
-		if _, err := ClientTLS(o, false); err == nil {
+		if _, err := tlsconfig.Client(o, false); err == nil {
 			t.Errorf("took %+v", o)
 		}
 	}

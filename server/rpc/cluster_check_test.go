@@ -11,7 +11,7 @@ import (
 
 	"sluice/internal/reconfig"
 	"sluice/stages/apply/members"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 const fencedPeer, soundPeer, readyLearner = 2, 3, 4
@@ -81,8 +81,8 @@ func TestPromotionThroughOwnMemberIsCheckedAndCounted(t *testing.T) {
 		if want != nil {
 			counter = s.cfg.Metrics.LearnerPromoteFailures.WithLabelValues(want.Error())
 		}
-		if _, err := s.Promote(within(t), peers[0].ID); !errors.Is(err, want) || tracing.Value(counter) != 1 {
-			t.Errorf("got %v, counted %v times; want %v once", err, tracing.Value(counter), want)
+		if _, err := s.Promote(within(t), peers[0].ID); !errors.Is(err, want) || metrics.Value(counter) != 1 {
+			t.Errorf("got %v, counted %v times; want %v once", err, metrics.Value(counter), want)
 		}
 	}
 }

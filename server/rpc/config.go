@@ -15,6 +15,7 @@ import (
 	"sluice/server/internal/response"
 	"sluice/stages/courtesy"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Limits that are not flags.
@@ -88,7 +89,7 @@ type Config struct {
 	Audit                       *audit.Log // nil audits nothing
 
 	Writes  *h2.WriteLimit // queues writes within IncomingBytesMax; nil: none wait
-	Metrics *tracing.Metrics
+	Metrics *metrics.Metrics
 	Tracer  *tracing.Tracer // nil traces nothing
 	// Requests are those that large answers and snapshots give way to; nil for none.
 	Requests *courtesy.Requests
@@ -118,7 +119,7 @@ func (c Config) withDefaults() Config {
 	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, handshakeDefault)
 	c.Logger = cmp.Or(c.Logger, zap.NewNop())
 	if c.Metrics == nil {
-		c.Metrics = tracing.NewMetrics(false)
+		c.Metrics = metrics.New(false)
 	}
 	if c.Now == nil {
 		c.Now = time.Now

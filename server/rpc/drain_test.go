@@ -19,25 +19,28 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 )
 
 // onEveryConnection runs a test for each server to which a gRPC connection can be dispatched.
 func onEveryConnection(t *testing.T, test func(*testing.T, *testServer, *grpc.ClientConn)) {
-	for _, transport := range []Transport{TransportNative, TransportGRPC} {
-		options := func(c *Config, _ *ListenConfig) { c.Transport, c.ElectionTimeout = transport, 20*time.Millisecond }
-		t.Run(string(transport)+"/plaintext", func(t *testing.T) {
+	for _, kind := range []Transport{TransportNative, TransportGRPC} {
+		options := func(c *Config, _ *transport.ListenConfig) {
+			c.Transport, c.ElectionTimeout = kind, 20*time.Millisecond
+		}
+		t.Run(string(kind)+"/plaintext", func(t *testing.T) {
 			s := newServer(t, options)
 			test(t, s, s.dial(t))
 		})
-		t.Run(string(transport)+"/in-process", func(t *testing.T) {
+		t.Run(string(kind)+"/in-process", func(t *testing.T) {
 			s := newServer(t, options)
 			conn := noError(s.DialLocal())(t)
 			t.Cleanup(func() { _ = conn.Close() })
 			test(t, s, conn)
 		})
 		for _, protocols := range [][]string{{"h2"}, {"h2", "http/1.1"}} {
-			t.Run(fmt.Sprint(transport, "/TLS", protocols), func(t *testing.T) {
+			t.Run(fmt.Sprint(kind, "/TLS", protocols), func(t *testing.T) {
 				s, a := secureServer(t, options)
 				secure := credentials.NewTLS(&tls.Config{RootCAs: a.pool, NextProtos: protocols})
 				test(t, s, s.dial(t, grpc.WithTransportCredentials(secure)))
@@ -129,11 +132,11 @@ func TestFenceEndsStreamsWhileTheServerDrains(t *testing.T) {
 
 // The JSON gateway calls the services only when it has read the request's body.
 func TestHTTPRequestInFlightReachesTheServicesWhileTheServerDrains(t *testing.T) {
-	for _, transport := range []Transport{TransportNative, TransportGRPC} {
-		t.Run(string(transport), func(t *testing.T) {
-			listen := ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}
-			endpoints := noError(Listen(t.Context(), listen))(t)
-			s := &testServer{Server: New(Config{Transport: transport}, newTestMember(t))}
+	for _, kind := range []Transport{TransportNative, TransportGRPC} {
+		t.Run(string(kind), func(t *testing.T) {
+			listen := transport.ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}
+			endpoints := noError(transport.Listen(t.Context(), listen))(t)
+			s := &testServer{Server: New(Config{Transport: kind}, newTestMember(t))}
 			s.address = endpoints[0].Addr().String()
 			local := noError(s.DialLocal())(t)
 			defer func() { _ = local.Close() }()
@@ -164,7 +167,7 @@ func TestHTTPRequestInFlightReachesTheServicesWhileTheServerDrains(t *testing.T)
 }
 
 func TestStalledReaderIsResetWhileTheServerDrains(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) {
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
 		c.Transport, c.ReadBudgetBytes, c.ReadStall = TransportNative, 1<<20, 300*time.Millisecond
 	})
 	fill(t, s, 9)

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/stages/propose"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // stagePackages are those whose sentinels clients can meet.
@@ -87,7 +87,7 @@ func TestErrorTableBothWays(t *testing.T) {
 			}
 		}
 	}
-	s := &Server{errors: errorTable(), cfg: Config{Metrics: tracing.NewMetrics(false)}}
+	s := &Server{errors: errorTable(), cfg: Config{Metrics: metrics.New(false)}}
 	quota := fmt.Errorf("%w: prefix=/a/:keys-max=1", propose.ErrPrefixQuota)
 	if got := status.Convert(s.status(quota)); got.Code() != codes.ResourceExhausted || got.Message() != quota.Error() {
 		t.Errorf("%v became %v", quota, got)

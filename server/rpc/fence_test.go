@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"sluice/runtime"
+	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )
@@ -66,9 +67,9 @@ func (f *testFence) setFence(err error) {
 func (f *testFence) raiseFence() { f.setFence(runtime.ErrFenced) }
 
 func onBothTransports(t *testing.T, test func(*testing.T, *testServer)) {
-	for _, transport := range []Transport{TransportNative, TransportGRPC} {
-		t.Run(string(transport), func(t *testing.T) {
-			test(t, newServer(t, func(c *Config, _ *ListenConfig) { c.Transport = transport }))
+	for _, kind := range []Transport{TransportNative, TransportGRPC} {
+		t.Run(string(kind), func(t *testing.T) {
+			test(t, newServer(t, func(c *Config, _ *transport.ListenConfig) { c.Transport = kind }))
 		})
 	}
 }
@@ -171,7 +172,7 @@ func TestFencedMemberServesOnlyDiagnostics(t *testing.T) {
 }
 
 func TestFencedMemberDoesNotHoldCallsUntilReady(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.Ready = make(chan struct{}) })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.Ready = make(chan struct{}) })
 	s.m.raiseFence()
 	expectStatus(t, "put", callEmpty(within(t), s.dial(t), pb.KV_Put_FullMethodName), errFencedNoEffect)
 }

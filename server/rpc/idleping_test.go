@@ -4,15 +4,17 @@ import (
 	"testing"
 	"time"
 
+	"sluice/server/internal/transport"
+
 	"golang.org/x/net/http2"
 )
 
 func TestConnectionWithoutCallsMayPingAtTheMinimumInterval(t *testing.T) {
 	const pings = 10
-	for _, transport := range []Transport{"native", "grpc-go"} {
-		t.Run(string(transport), func(t *testing.T) {
-			s := newServer(t, func(c *Config, _ *ListenConfig) {
-				c.Transport, c.KeepAliveMinTime = transport, time.Nanosecond
+	for _, kind := range []Transport{"native", "grpc-go"} {
+		t.Run(string(kind), func(t *testing.T) {
+			s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
+				c.Transport, c.KeepAliveMinTime = kind, time.Nanosecond
 			})
 			framer := pingsFrom(t, dialTCP(t, s), pings)
 			for acks := 0; acks < pings; {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -73,8 +74,8 @@ func TestValuesSurvivePoisonedBuffers(t *testing.T) {
 
 // Every buffer comes back once the answers are gone.
 func TestBuffersComeBack(t *testing.T) {
-	pool := NewPoisonPool()
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.Buffers = pool })
+	pool := response.NewPoisonPool()
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.Buffers = pool })
 	kv := s.kv(t)
 	value := bytes.Repeat([]byte("v"), 100<<10)
 	for i := range 10 {
@@ -308,7 +309,7 @@ func TestRangeStreamOfTwo(t *testing.T) {
 		return // grpc-go keeps some of its own
 	}
 	// The client has the status before the handler has returned.
-	for pool := s.cfg.Buffers.(*PoisonPool); pool.Out() != 0; runtime.Gosched() {
+	for pool := s.cfg.Buffers.(*response.PoisonPool); pool.Out() != 0; runtime.Gosched() {
 		if ctx.Err() != nil {
 			t.Fatalf("%d buffers are not back", pool.Out())
 		}

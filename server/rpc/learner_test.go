@@ -8,13 +8,14 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"sluice/server/internal/transport"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
 
-func servesReads(c *Config, _ *ListenConfig) { c.LearnerServesReads = true }
+func servesReads(c *Config, _ *transport.ListenConfig) { c.LearnerServesReads = true }
 
 // replica serves a learner that answers reads. What it holds came from the cluster, not through it.
 func replica(t *testing.T, proposals ...*wire.Request) (*testServer, *grpc.ClientConn) {

@@ -21,7 +21,7 @@ func TestBorrowedValuesOutliveTheirKeys(t *testing.T) {
 	const keys = 40
 	s := newServer(t)
 	fill(t, s, keys)
-	buffers := NewPoisonPool()
+	buffers := response.NewPoisonPool()
 	native := response.Requester{Caller: clientconn.Caller{Native: true}}
 	g, err := s.budget.Acquire(t.Context(), native, 64<<20, buffers)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
@@ -480,7 +481,7 @@ func TestObserve(t *testing.T) {
 
 // A stream that insists on a leader ends with it, like a watch (client-api.md 2.1).
 func TestObserveInsistsOnLeader(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ElectionTimeout = 20 * time.Millisecond })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.ElectionTimeout = 20 * time.Millisecond })
 	opened := make(chan struct{})
 	hook := func() { close(opened) }
 	s.m.opening.Store(&hook)

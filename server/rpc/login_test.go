@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"sluice/server/internal/transport"
 	"sluice/stages/propose"
 )
 
@@ -38,7 +39,7 @@ func TestLoginOutlastsAnElection(t *testing.T) {
 
 func TestLoginGivesUpOnEndlessElections(t *testing.T) {
 	m := newTestMemberAs(t, false)
-	conn := serveMember(t, m, func(c *Config, _ *ListenConfig) { c.RequestTimeout = 50 * time.Millisecond }).dial(t)
+	conn := serveMember(t, m, func(c *Config, _ *transport.ListenConfig) { c.RequestTimeout = 50 * time.Millisecond }).dial(t)
 	m.refuse.Store(&propose.ErrLeaderChanged)
 	_, err := pb.NewAuthClient(conn).Authenticate(within(t), &pb.AuthenticateRequest{Name: "root", Password: "p"})
 	wantError(t, "the login", err, rpctypes.ErrGRPCLeaderChanged)

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/internal/testkit/wait"
+	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 )
 
 // transportFlag is what serves the tests' gRPC connections.
@@ -37,14 +39,14 @@ type testServer struct {
 	*Server
 	m         *testMember
 	address   string // of the first endpoint
-	endpoints []*Endpoint
+	endpoints []*transport.Endpoint
 	ended     chan error
 }
 
-type serverOption func(*Config, *ListenConfig)
+type serverOption func(*Config, *transport.ListenConfig)
 
 func withTLS(c *tls.Config) serverOption {
-	return func(_ *Config, l *ListenConfig) {
+	return func(_ *Config, l *transport.ListenConfig) {
 		l.TLS = c
 		l.Client = []url.URL{{Scheme: "https", Host: "127.0.0.1:0"}}
 	}
@@ -55,14 +57,14 @@ func serveMember(t testing.TB, m *testMember, opts ...serverOption) *testServer 
 	t.Helper()
 	cfg := Config{
 		ServerVersion: "3.7.3", StrictReconfig: true, LearnersMax: 1, BcryptCost: 4,
-		Transport: Transport(*transportFlag), Buffers: NewPoisonPool(), StreamWorkers: 4,
+		Transport: Transport(*transportFlag), Buffers: response.NewPoisonPool(), StreamWorkers: 4,
 		KeepAliveMinTime: 5 * time.Second,
 	}
-	listen := ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}
+	listen := transport.ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}
 	for _, o := range opts {
 		o(&cfg, &listen)
 	}
-	endpoints, err := Listen(t.Context(), listen)
+	endpoints, err := transport.Listen(t.Context(), listen)
 	if err != nil {
 		t.Fatal(err)
 	}

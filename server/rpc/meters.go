@@ -16,7 +16,7 @@ type meters struct {
 	slow             tracing.Counter   // etcd_server_slow_apply_total
 }
 
-func newMeters(m *tracing.Metrics) *meters {
+func newMeters(m *metrics.Metrics) *meters {
 	return &meters{
 		ranges:      metrics.NewOutcomes(m.RequestDuration, "Range"),
 		readTxns:    metrics.NewOutcomes(m.RequestDuration, "ReadonlyTxn"),

@@ -9,7 +9,7 @@ import (
 	"sluice/server/internal/serving"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // method is what is known of one RPC before it is called.
@@ -18,8 +18,8 @@ type method struct {
 	learner learnerRule
 	class   serving.Class
 	waits   bool // for what other clients do: how long it takes says nothing of this member
-	meters  *tracing.RPC
-	late    func() *tracing.RPC // makes meters at the first call; nil if they are preset
+	meters  *metrics.RPC
+	late    func() *metrics.RPC // makes meters at the first call; nil if they are preset
 	once    sync.Once
 }
 
@@ -120,7 +120,7 @@ func (s *Server) method(kind, service, name string) *method {
 	if m == nil {
 		m = &method{name: full, learner: learnerRules(s.cfg.LearnerServesReads)[full], waits: waitingMethods()[full]}
 		m.class = serving.ClassOf(full)
-		meters := func() *tracing.RPC { return s.cfg.Metrics.RPC(kind, service, name) }
+		meters := func() *metrics.RPC { return s.cfg.Metrics.RPC(kind, service, name) }
 		if lateServices()[service] {
 			m.late = meters
 		} else {

@@ -18,6 +18,7 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/runtime"
+	"sluice/server/internal/transport"
 )
 
 // testSpace lets a testMember run out of space.
@@ -43,7 +44,7 @@ func (s *testSpace) fillVolume() {
 
 // impairedServer returns a server that cannot serve for the named cause.
 func impairedServer(t *testing.T, cause string, othersServe bool) *testServer {
-	s := newServer(t, func(c *Config, _ *ListenConfig) {
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
 		c.ElectionTimeout, c.ServedElsewhere = time.Millisecond, func() bool { return othersServe }
 		c.Transport = TransportNative
 		if cause == "unready" {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/internal/testkit/wait"
+	"sluice/server/internal/transport"
 )
 
 // pausedConn delivers nothing while pause is locked.
@@ -31,7 +32,7 @@ func (c pausedConn) Read(p []byte) (int, error) {
 // Each unread response stops counting against the shared budget after a while, which must not let in the next one.
 func TestUnreadWriteResponsesOfAConnectionDoNotPileUp(t *testing.T) {
 	const writes = 5
-	s := newServer(t, func(c *Config, _ *ListenConfig) {
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
 		c.Transport, c.ResponseBytesMax, c.ReadStall = TransportNative, 200<<10, time.Second
 	})
 	fill(t, s, 1)

@@ -15,6 +15,7 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 	"sluice/stages/wire"
 )
 
@@ -29,7 +30,7 @@ func awaitUsage(t *testing.T, b *response.Budget, ok func(waiting, grants int) b
 }
 
 func TestPausedRangeStreamOutlastsTheStallTimeout(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ReadStall = 100 * time.Millisecond })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.ReadStall = 100 * time.Millisecond })
 	fill(t, s, 30)
 	conn, err := grpc.NewClient(dialTCP(t, s).RemoteAddr().String(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(64<<10))
@@ -68,7 +69,7 @@ func TestWritesWithLargeResponsesWaitForMemory(t *testing.T) {
 		"failing":          {Put: &wire.PutRequest{Key: key, PrevKV: true, Lease: 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax, c.ReadStall = 200<<10, time.Hour })
+			s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.ResponseBytesMax, c.ReadStall = 200<<10, time.Hour })
 			fill(t, s, 1)
 			ctx := wait.Context(t)
 			unsent, err := s.write(ctx, &wire.Request{Txn: &wire.TxnRequest{Success: get}})
@@ -101,7 +102,7 @@ func TestWritesWithLargeResponsesWaitForMemory(t *testing.T) {
 }
 
 func TestUnreadWriteResponseDelaysOthersOnlyForAWhile(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax, c.ReadStall = 200<<10, time.Second })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.ResponseBytesMax, c.ReadStall = 200<<10, time.Second })
 	fill(t, s, 1)
 	get := []wire.RequestOp{{Range: &wire.RangeRequest{Key: []byte("k000")}}}
 	for range 2 {
@@ -115,7 +116,9 @@ func TestUnreadWriteResponseDelaysOthersOnlyForAWhile(t *testing.T) {
 
 // fullWriteBudget returns a server in which a write that reads k000 must wait for memory.
 func fullWriteBudget(t *testing.T, requestTimeout time.Duration) *testServer {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax, c.RequestTimeout = 200<<10, requestTimeout })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
+		c.ResponseBytesMax, c.RequestTimeout = 200<<10, requestTimeout
+	})
 	fill(t, s, 1)
 	grant, err := s.writes.Acquire(t.Context(), response.Requester{}, 200<<10, s.cfg.Buffers)
 	if err != nil {

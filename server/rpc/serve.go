@@ -39,18 +39,14 @@ func (s *Server) newTransport() *transport.Server {
 
 // Serve serves the endpoints, passing non-gRPC requests to handler. It returns when all connections have ended:
 // nil after Shutdown, or the first fatal error. Until then, open streams are served. Call it once.
-func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.Handler) error {
+func (s *Server) Serve(ctx context.Context, endpoints []*transport.Endpoint, handler http.Handler) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.state.Start(ctx)
 	s.watches.Start(ctx)
 	go s.budget.Run(ctx, s.abortStalled)
 	go s.loads.Run(ctx)
-	bound := make([]*transport.Endpoint, len(endpoints))
-	for i, e := range endpoints {
-		bound[i] = e.bound
-	}
-	return s.transport.Serve(ctx, bound, handler)
+	return s.transport.Serve(ctx, endpoints, handler)
 }
 
 // Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It serves open-ended

@@ -41,6 +41,8 @@ import (
 
 	"sluice/internal/ports"
 	"sluice/internal/testkit/wait"
+	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/transport"
 )
 
 // authority signs the certificates of one test.
@@ -120,13 +122,13 @@ func (a *authority) issue(name string, hosts ...string) tls.Certificate {
 	return cert
 }
 
-func (a *authority) options() TLSOptions {
-	return TLSOptions{CertFile: filepath.Join(a.dir, "server.pem"), KeyFile: filepath.Join(a.dir, "server-key.pem")}
+func (a *authority) options() tlsconfig.Options {
+	return tlsconfig.Options{CertFile: filepath.Join(a.dir, "server.pem"), KeyFile: filepath.Join(a.dir, "server-key.pem")}
 }
 
-func (a *authority) server(o TLSOptions) *tls.Config {
+func (a *authority) server(o tlsconfig.Options) *tls.Config {
 	a.t.Helper()
-	c, err := ServerTLS(o)
+	c, err := tlsconfig.Server(o)
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -281,7 +283,7 @@ func TestSharedAndSplitPorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newServer(t, func(_ *Config, l *ListenConfig) {
+	s := newServer(t, func(_ *Config, l *transport.ListenConfig) {
 		l.TLS = a.server(a.options())
 		l.Client = []url.URL{{Scheme: "http", Host: address}, {Scheme: "https", Host: address}}
 	})
@@ -291,7 +293,7 @@ func TestSharedAndSplitPorts(t *testing.T) {
 	if err := rangeOver(t, hello(t, s, a, "h2")); err != nil {
 		t.Errorf("TLS: %v", err)
 	}
-	split := newServer(t, func(_ *Config, l *ListenConfig) {
+	split := newServer(t, func(_ *Config, l *transport.ListenConfig) {
 		l.HTTP = []url.URL{{Scheme: "unix", Host: filepath.Join(t.TempDir(), "http.sock")}}
 	})
 	if err := rangeOver(t, dialTCP(t, split)); err != nil {
@@ -322,7 +324,7 @@ func TestUnixSocket(t *testing.T) {
 	stale.SetUnlinkOnClose(false)
 	stale.Close()
 	t.Run("serve", func(t *testing.T) {
-		newServer(t, func(_ *Config, l *ListenConfig) { l.Client = []url.URL{{Scheme: "unix", Path: path}} })
+		newServer(t, func(_ *Config, l *transport.ListenConfig) { l.Client = []url.URL{{Scheme: "unix", Path: path}} })
 		for _, use := range []func(net.Conn) error{
 			func(c net.Conn) error { return rangeOver(t, c) },
 			func(c net.Conn) error { _, body := h1(t, c); return errorUnless(body == "http", body) },
@@ -351,7 +353,7 @@ func errorUnless(ok bool, what string) error {
 
 // A connection that says nothing, or stops in its handshake, is closed.
 func TestSilentConnections(t *testing.T) {
-	short := func(c *Config, _ *ListenConfig) { c.HandshakeTimeout = 50 * time.Millisecond }
+	short := func(c *Config, _ *transport.ListenConfig) { c.HandshakeTimeout = 50 * time.Millisecond }
 	plain := newServer(t, short)
 	secure, _ := secureServer(t, short)
 	for what, c := range map[string]struct {
@@ -377,7 +379,7 @@ func TestSilentConnections(t *testing.T) {
 
 // Too many pings cost a plaintext client its connection, not a TLS client.
 func TestKeepAliveEnforcement(t *testing.T) {
-	plain := newServer(t, func(c *Config, _ *ListenConfig) { c.KeepAliveMinTime = time.Hour })
+	plain := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.KeepAliveMinTime = time.Hour })
 	framer := pingsFrom(t, dialTCP(t, plain), 5)
 	for {
 		f, err := framer.ReadFrame()
@@ -391,7 +393,7 @@ func TestKeepAliveEnforcement(t *testing.T) {
 			break
 		}
 	}
-	secure, a := secureServer(t, func(c *Config, _ *ListenConfig) { c.KeepAliveMinTime = time.Hour })
+	secure, a := secureServer(t, func(c *Config, _ *transport.ListenConfig) { c.KeepAliveMinTime = time.Hour })
 	framer = pingsFrom(t, hello(t, secure, a, "h2"), 20)
 	for acks := 0; acks < 20; {
 		f, err := framer.ReadFrame()
@@ -444,7 +446,7 @@ func settingsOf(t *testing.T, c net.Conn) uint32 {
 
 // The stream limit is announced when there is one (client-api.md 1.4, bug case BC-30).
 func TestStreamLimit(t *testing.T) {
-	five := func(c *Config, _ *ListenConfig) { c.StreamsMax = 5 }
+	five := func(c *Config, _ *transport.ListenConfig) { c.StreamsMax = 5 }
 	if n := settingsOf(t, dialTCP(t, newServer(t))); n != 0 {
 		t.Errorf("plaintext, default: %d", n)
 	}
@@ -547,11 +549,11 @@ func TestClientCertificates(t *testing.T) {
 		}
 		return nil
 	}))
-	serve := func(change func(*TLSOptions)) *testServer {
+	serve := func(change func(*tlsconfig.Options)) *testServer {
 		o := a.options()
 		o.TrustedCAFile = filepath.Join(a.dir, "ca.pem")
 		change(&o)
-		return newServer(t, withTLS(a.server(o)), func(c *Config, _ *ListenConfig) { c.Logger = logger })
+		return newServer(t, withTLS(a.server(o)), func(c *Config, _ *transport.ListenConfig) { c.Logger = logger })
 	}
 	try := func(s *testServer, certs ...tls.Certificate) error {
 		c, err := tls.Dial("tcp", s.address, &tls.Config{
@@ -565,14 +567,14 @@ func TestClientCertificates(t *testing.T) {
 		_, err = http.ReadResponse(bufio.NewReader(c), nil)
 		return err
 	}
-	s := serve(func(*TLSOptions) {})
+	s := serve(func(*tlsconfig.Options) {})
 	if err := try(s); err == nil {
 		t.Error("the trusted CA alone must make certificates mandatory")
 	}
 	if err := try(s, good); err != nil {
 		t.Error(err)
 	}
-	lists := serve(func(o *TLSOptions) {
+	lists := serve(func(o *tlsconfig.Options) {
 		o.CRLFile, o.AllowedHostnames = crlFile, []string{"other", "client.example"}
 	})
 	if err := try(lists, good); err != nil {
@@ -581,7 +583,7 @@ func TestClientCertificates(t *testing.T) {
 	if err := try(lists, revoked); err == nil {
 		t.Error("a revoked certificate was accepted")
 	}
-	strict := serve(func(o *TLSOptions) { o.AllowedHostnames = []string{"other"} })
+	strict := serve(func(o *tlsconfig.Options) { o.AllowedHostnames = []string{"other"} })
 	if err := try(strict, good); err == nil {
 		t.Error("a certificate for another host was accepted")
 	}
@@ -647,7 +649,7 @@ func TestShutdown(t *testing.T) {
 // A daemon may be told to stop before it has begun to serve.
 func TestShutdownBeforeServe(t *testing.T) {
 	ctx := within(t)
-	endpoints, err := Listen(ctx, ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}})
+	endpoints, err := transport.Listen(ctx, transport.ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"sluice/internal/testkit/slow"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/transport"
 	"sluice/tracing"
 )
 
@@ -54,7 +55,7 @@ func TestEveryMethodIsTraced(t *testing.T) {
 				Members: func() []tracing.Fellow { return nil },
 			})
 			go func() { _ = tracer.Run(t.Context()) }()
-			s := newServer(t, func(c *Config, _ *ListenConfig) {
+			s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
 				c.Tracer, c.Transport = tracer, TransportNative
 				if route == "grpc-go" {
 					c.Transport = TransportGRPC

@@ -17,6 +17,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/transport"
 	"sluice/server/rpc/lockpb"
 	"sluice/tracing"
 )
@@ -44,7 +45,7 @@ func serveTold(t *testing.T, cfg tracing.Config) *told {
 		Members: func() []tracing.Fellow { return nil },
 	})
 	go func() { s.ended <- s.tracer.Run(context.Background()) }()
-	s.testServer = newServer(t, func(c *Config, _ *ListenConfig) { c.Tracer = s.tracer })
+	s.testServer = newServer(t, func(c *Config, _ *transport.ListenConfig) { c.Tracer = s.tracer })
 	client := make(chan string, 1)
 	conn, err := grpc.NewClient(s.address, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {

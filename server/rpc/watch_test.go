@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"sluice/server/internal/transport"
 )
 
 // watcher is a raw Watch stream.
@@ -198,7 +200,7 @@ func TestWatchFailedCreates(t *testing.T) {
 
 // A stream that insists on a leader is refused without one, and ended when the leader is lost (2.1).
 func TestHasLeader(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ElectionTimeout = 20 * time.Millisecond })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.ElectionTimeout = 20 * time.Millisecond })
 	insist := metadata.AppendToOutgoingContext(within(t), "hasleader", "true")
 	w := openWatch(t, s, insist)
 	w.create(&pb.WatchCreateRequest{Key: []byte("a")})
@@ -320,14 +322,14 @@ func TestBrokenBurstsStayLinear(t *testing.T) {
 
 // Without a leader lease calls wait for one, and give up after the request timeout (client-api.md 2.5).
 func TestLeasesWithoutLeader(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) {
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
 		c.ElectionTimeout, c.RequestTimeout = 10*time.Millisecond, 300*time.Millisecond
 	})
 	leases, ctx := pb.NewLeaseClient(s.dial(t)), within(t)
 	s.m.leader.Store(0)
 	_, err := leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 5})
 	wantError(t, "no leader", err, rpctypes.ErrGRPCNoLeader)
-	patient := newServer(t, func(c *Config, _ *ListenConfig) {
+	patient := newServer(t, func(c *Config, _ *transport.ListenConfig) {
 		c.ElectionTimeout, c.RequestTimeout = 10*time.Millisecond, patience
 	})
 	patient.m.leader.Store(0)
@@ -350,7 +352,7 @@ func TestLeasesWithoutLeader(t *testing.T) {
 
 // A renewal of a lease that has run out waits for its end however long that takes, and does not blame the leader.
 func TestRenewalWaitsForTheEnd(t *testing.T) {
-	s := newServer(t, func(c *Config, _ *ListenConfig) { c.RequestTimeout = 20 * time.Millisecond })
+	s := newServer(t, func(c *Config, _ *transport.ListenConfig) { c.RequestTimeout = 20 * time.Millisecond })
 	s.m.renewing = func() { <-time.After(200 * time.Millisecond) }
 	ka, err := pb.NewLeaseClient(s.dial(t)).LeaseKeepAlive(within(t))
 	if err != nil {

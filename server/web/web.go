@@ -11,7 +11,7 @@ import (
 
 	"sluice/server/internal/serving"
 	"sluice/server/web/pipeline"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Member is what the endpoints need of the member. Every method may be called from any goroutine.
@@ -56,7 +56,7 @@ type Progress struct {
 // Config of the handlers. Member, Metrics and Logger are needed.
 type Config struct {
 	Member         Member
-	Metrics        *tracing.Metrics
+	Metrics        *metrics.Metrics
 	Logger         *zap.Logger
 	Version        string        // such as "3.7.3"
 	RequestTimeout time.Duration // of a probe's read

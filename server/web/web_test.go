@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/bubble"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -59,7 +59,7 @@ func (f *fakeMember) RaftStatus() RaftStatus {
 
 func newWeb(m Member, change func(*Config)) *Web {
 	cfg := Config{
-		Member: m, Metrics: tracing.NewMetrics(false), Logger: zap.NewNop(), Version: "3.7.3",
+		Member: m, Metrics: metrics.New(false), Logger: zap.NewNop(), Version: "3.7.3",
 		RequestTimeout: 7 * time.Second, CORS: []string{"*"}, HostWhitelist: []string{"*"},
 	}
 	if change != nil {

@@ -186,7 +186,7 @@ func TestEveryAppendIsAcknowledged(t *testing.T) {
 				if c := read(t, r.disk); len(c.Entries) != 100 || c.HardState.Commit != 100 {
 					t.Fatalf("%d entries, %+v", len(c.Entries), c.HardState)
 				}
-				if m := r.meter.Read(); m.Items != 100 {
+				if m := r.meter.Meter().Read(); m.Items != 100 {
 					t.Fatalf("%d entries metered", m.Items)
 				}
 			})

@@ -15,6 +15,7 @@ import (
 	"sluice/mailbox"
 	"sluice/stages/wire"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Stage is the intake. New makes it, Run runs it; every other method may be called by anybody.
@@ -123,8 +124,8 @@ func (t *inTurn) set(c *core) {
 }
 
 // Turns is what was taken out of the client lane's mailbox and waits for its client's turn.
-func (s *Stage) Turns() tracing.Turns {
-	return tracing.Turns{
+func (s *Stage) Turns() metrics.Turns {
+	return metrics.Turns{
 		Waiting: s.inTurn.requests.Load(), Bytes: s.inTurn.bytes.Load(), Clients: s.inTurn.clients.Load(),
 	}
 }

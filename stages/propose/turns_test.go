@@ -12,7 +12,7 @@ import (
 
 	"sluice/runtime/bubble"
 	"sluice/stages/wire"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // A client that sends little does not wait behind the queue of those who flood: what is handed over and has no result
@@ -80,7 +80,7 @@ func TestClientsTakeTurns(t *testing.T) {
 		}
 		flood.Wait()
 		synctest.Wait()
-		if got := s.Turns(); got != (tracing.Turns{}) {
+		if got := s.Turns(); got != (metrics.Turns{}) {
 			t.Errorf("in turn after the flood: %+v", got)
 		}
 		took := time.Since(began)

@@ -38,8 +38,6 @@ type StreamConfig struct {
 	// Shared says that the receiver passes each response on to many clients. The stream then gets no notifications that
 	// etcd would not send, because one client could cause them for all.
 	Shared bool
-	// Deprecated: these have no effect, because such streams need no more memory than others.
-	Compressed, JSON bool
 }
 
 // Stream is one Watch RPC: any number of watchers and one outbox. One goroutine calls Create, Cancel and

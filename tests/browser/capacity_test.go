@@ -11,7 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/server/web/pipeline"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func awaitText(t *testing.T, b *tab, selector, pattern string) {
@@ -72,7 +72,7 @@ func TestPageExplainsAFullDatabase(t *testing.T) {
 func TestMemberNamesStayText(t *testing.T) {
 	const name = `<img src=x><b>m`
 	p := pipeline.New(pipeline.Config{
-		Metrics: tracing.NewMetrics(false), Cluster: 1, Self: 2,
+		Metrics: metrics.New(false), Cluster: 1, Self: 2,
 		Members:  func() []pipeline.Known { return []pipeline.Known{{ID: 2, Name: name, ClientURL: name}} },
 		Standing: func() (leader, term uint64) { return 2, 3 },
 		State: func(int, int) pipeline.State {

@@ -5,14 +5,14 @@ import (
 	"testing"
 
 	"sluice/server/web/pipeline"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // pausedPage opens the page of an idle member and pauses it, so that a test can give it figures.
 func pausedPage(t *testing.T) *tab {
 	t.Helper()
 	front := httptest.NewServer(pipeline.New(pipeline.Config{
-		Metrics: tracing.NewMetrics(false), Self: 1,
+		Metrics: metrics.New(false), Self: 1,
 		Members:  func() []pipeline.Known { return []pipeline.Known{{ID: 1, Name: "m1"}} },
 		Standing: func() (leader, term uint64) { return 1, 3 },
 		State:    func(int, int) pipeline.State { return pipeline.State{} },

@@ -9,6 +9,7 @@ import (
 
 	"sluice/server/web/pipeline"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // records are the verdicts on requests that four different faults have made slow.
@@ -44,7 +45,7 @@ func records(at time.Time) []tracing.Record {
 // Slow requests are waterfalls: each part is as wide as it has taken, and the one to blame is named and marked. They
 // open by the keyboard, and stay open when new figures come.
 func TestSlowRequests(t *testing.T) {
-	metrics := tracing.NewMetrics(false)
+	metrics := metrics.New(false)
 	at := time.Now()
 	p := pipeline.New(pipeline.Config{
 		Metrics: metrics, Cluster: 1, Self: 2, Members: func() []pipeline.Known { return []pipeline.Known{{ID: 2, Name: "m2"}} },

@@ -10,7 +10,7 @@ import (
 
 	"sluice/runtime"
 	"sluice/runtime/longtest"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 var (
@@ -24,7 +24,7 @@ var (
 // runner runs seeds one after the other: raft's random source is global to the process.
 type runner struct {
 	t       *testing.T
-	metrics *tracing.Metrics
+	metrics *metrics.Metrics
 	counts  counts
 }
 
@@ -36,7 +36,7 @@ func newRunner(t *testing.T) *runner {
 		debug.SetGCPercent(percent)
 		debug.SetMemoryLimit(limit)
 	})
-	return &runner{t: t, metrics: tracing.NewMetrics(false)}
+	return &runner{t: t, metrics: metrics.New(false)}
 }
 
 func (r *runner) run(seed uint64) (traceHash uint64, err error) {
@@ -79,7 +79,7 @@ func TestClusterStaysSafeAndRecovers(t *testing.T) {
 		}
 	}
 	c := r.counts
-	dropped := int(tracing.Value(r.metrics.Own.AppendsDropped))
+	dropped := int(metrics.Value(r.metrics.Own.AppendsDropped))
 	t.Logf("%+v, dropped appends: %d", c, dropped)
 	rarest := min(dropped, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs,
 		c.retries, c.repeats, c.strictChanges, c.denials, c.events, c.notifications, c.resumptions, c.compacted, c.renewals, c.expiries,

@@ -226,17 +226,6 @@ func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
 	}
 }
 
-// These directories stay because releases name them.
-func TestBenchGetsNoNewDirectory(t *testing.T) {
-	known := strings.Fields("advice chart command controlplane floor history internal lean mailboxes memory oracle " +
-		"outage pace process stats traffic workload")
-	sources(t, func(path string, _ *token.FileSet, _ *ast.File) {
-		if parts := strings.Split(path, "/"); len(parts) > 2 && parts[0] == "bench" && !slices.Contains(known, parts[1]) {
-			t.Errorf("%s: put a new benchmark in bench/internal, and a new suite in tests/", path)
-		}
-	})
-}
-
 // A bare skip would let a test drop out of CI unnoticed.
 func TestOnlyTheHelpersSkipTests(t *testing.T) {
 	sources(t, func(path string, fset *token.FileSet, file *ast.File) {

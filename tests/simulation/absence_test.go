@@ -12,13 +12,14 @@ import (
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func TestAReturningMemberDoesNotStretchTheTracesOfItsAbsence(t *testing.T) {
 	for name, leave := range map[string]func(*tracedCluster, *member) (back func()){
 		"restarted": func(c *tracedCluster, m *member) func() {
 			c.stop(m)
-			m.cfg.Metrics = tracing.NewMetrics(false)
+			m.cfg.Metrics = metrics.New(false)
 			return func() { c.start(m) }
 		},
 		"partitioned": func(c *tracedCluster, m *member) func() { c.net.Isolate(m.id()); return c.net.Heal },

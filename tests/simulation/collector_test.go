@@ -14,6 +14,7 @@ import (
 	"sluice/internal/testkit/traces"
 	"sluice/runtime/simnet"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 	"sluice/tracing/otlp"
 )
 
@@ -82,7 +83,7 @@ func startTraced(t *testing.T, dir string, p plan, cfg tracing.Config) *tracedCl
 	var running sync.WaitGroup
 	for _, m := range c.all() {
 		m.disk.delay(time.Millisecond)
-		m.cfg.Metrics = tracing.NewMetrics(false)
+		m.cfg.Metrics = metrics.New(false)
 		exporter, err := otlp.New(otlp.Config{Instance: m.name, SpanExporter: &c.collector, Metrics: m.cfg.Metrics.Trace})
 		if err != nil {
 			t.Fatal(err)

@@ -37,7 +37,7 @@ func newRPCVectors(b builder, extensive bool) rpcVectors {
 // rate shows the first failure.
 type RPC struct {
 	Started, Received, Sent prometheus.Counter
-	Handling                prometheus.Observer // nil unless --metrics=extensive
+	Handling                prometheus.Observer // discards unless --metrics=extensive
 	Took                    *Durations          // of unary calls; nil for streams
 	handled                 *callsByCode
 }
@@ -49,6 +49,7 @@ func (m *Metrics) RPC(kind, service, method string) *RPC {
 		Started:  m.rpc.started.WithLabelValues(kind, service, method),
 		Received: m.rpc.received.WithLabelValues(kind, service, method),
 		Sent:     m.rpc.sent.WithLabelValues(kind, service, method),
+		Handling: prometheus.ObserverFunc(func(float64) {}),
 		handled:  m.rpc.handled.of(rpcLabels{kind, service, method}),
 	}
 	if m.rpc.handling != nil {

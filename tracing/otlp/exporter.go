@@ -16,6 +16,7 @@ import (
 	"sluice/mailbox"
 	"sluice/tracing"
 	"sluice/tracing/internal/export"
+	"sluice/tracing/metrics"
 )
 
 const (
@@ -49,13 +50,13 @@ type Config struct {
 	Getenv func(name string) string
 
 	Logger  *zap.Logger           // nil discards
-	Metrics *tracing.TraceMetrics // nil: those of a registry that nobody sees
+	Metrics *metrics.TraceMetrics // nil: those of a registry that nobody sees
 }
 
 // Exporter is a tracing.Exporter. Any goroutine may call its methods.
 type Exporter struct {
 	log     *zap.Logger // fixed
-	metrics *tracing.TraceMetrics
+	metrics *metrics.TraceMetrics
 	client  otlptrace.Client
 	to      destination
 	queue   *export.Queue
@@ -86,7 +87,7 @@ func newExporter(cfg Config, client otlptrace.Client) (*Exporter, error) {
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	if cfg.Metrics == nil {
-		cfg.Metrics = tracing.NewMetrics(false).Trace
+		cfg.Metrics = metrics.New(false).Trace
 	}
 	if cfg.Queue <= 0 {
 		cfg.Queue = queueMax

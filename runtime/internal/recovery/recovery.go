@@ -29,27 +29,28 @@ import (
 	"sluice/stages/apply"
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
-// Options has the fields of runtime.Recovery.
+// Options configures how a member detects damage, replaces lost members and keeps backups. The zero value turns
+// all of it off.
 type Options struct {
-	LearnerFirst     bool
-	LearnerRole      string
-	ReplaceDeadAfter time.Duration
+	LearnerFirst     bool          // add new members as learners, and promote them once they are stable
+	LearnerRole      string        // "voter", "standby" or "replica"; empty means "voter"
+	ReplaceDeadAfter time.Duration // silence after which a standby replaces a voter
 
 	BackupDir      string
 	BackupInterval time.Duration
-	BackupKeep     int
+	BackupKeep     int // number of this member's backups to keep; 0 keeps all
 
 	Archive archive.Options
 
-	ScrubInterval time.Duration
+	ScrubInterval time.Duration // pause between scrub passes
 	AutoRepair    bool
 	AutoDefrag    bool
 
-	CompactNearQuota bool
-	CompactRetention time.Duration
+	CompactNearQuota bool          // compact when the database nears its quota
+	CompactRetention time.Duration // of history, which those compactions keep
 }
 
 // Role returns what the member is meant to become while it is a learner.
@@ -77,7 +78,7 @@ type Config struct {
 	Stored      func() uint64                       // the last committed entry in the WAL
 	AwaitStored func(ctx context.Context, index uint64) error
 	Watched     func() int64 // see announce.Status
-	Metrics     *tracing.Metrics
+	Metrics     *metrics.Metrics
 }
 
 // Network reaches the other members.

@@ -19,9 +19,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/dbcheck"
 	"sluice/internal/testkit"
-	"sluice/runtime"
 	"sluice/server/tune"
+	"sluice/stages/wire"
 )
 
 // state is a set of situations that a script meets. In each, an unrelated cluster serves the default port.
@@ -190,7 +191,8 @@ func (w *world) storedKeys(dir string) string {
 		return ""
 	}
 	var pairs []string
-	_, err := runtime.FileKeys(w.Context(), file, []byte{0}, []byte{0}, 0, func(kv *mvccpb.KeyValue) bool {
+	all := wire.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
+	_, err := dbcheck.Keys(w.Context(), file, all, func(kv *mvccpb.KeyValue) bool {
 		pairs = append(pairs, string(kv.Key)+"="+string(kv.Value))
 		return true
 	})

@@ -34,11 +34,13 @@ import (
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/traceloss"
+	"sluice/server/internal/transport"
 	"sluice/server/rpc"
 	"sluice/server/web"
 	"sluice/server/web/pipeline"
 	"sluice/stages/replicate/peer"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 	"sluice/tracing/otlp"
 )
 
@@ -58,7 +60,7 @@ type Daemon struct {
 	// Set by Listen and Start.
 	cfg            *config.Config
 	log            *zap.Logger
-	metrics        *tracing.Metrics
+	metrics        *metrics.Metrics
 	tracer         *tracing.Tracer
 	exporter       *otlp.Exporter // nil: traces are not exported
 	member         *runtime.Member
@@ -67,7 +69,7 @@ type Daemon struct {
 	web            *web.Web
 	pipeline       *pipeline.Pipeline
 	handler        http.Handler // of the client URLs
-	endpoints      []*rpc.Endpoint
+	endpoints      []*transport.Endpoint
 	peers          []*httpServer
 	credentials    tlsconfig.Set
 	dialTLS        *tlsconfig.Dialer // for connections to peers
@@ -110,7 +112,7 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 	ignoreUnusable(cfg)
 	logIgnored(log, cfg.Ignored)
 	d := &Daemon{
-		cfg: cfg, log: log, metrics: tracing.NewMetrics(cfg.Metrics == "extensive"),
+		cfg: cfg, log: log, metrics: metrics.New(cfg.Metrics == "extensive"),
 		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},
 		logDropped: logDropped,
 	}

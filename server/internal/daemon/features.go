@@ -6,7 +6,7 @@ import (
 	"sluice/runtime"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/serving"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // features returns the state of this member's configuration and optional features, including the quotas' prefixes.
@@ -34,7 +34,7 @@ func (d *Daemon) features() *findings.Features {
 // telemetryLosses reports whether spans or log lines were lost recently.
 func (d *Daemon) telemetryLosses() (exportFailing, logDropping bool) {
 	rose := d.lossRises.Observe(time.Now(), map[string]float64{
-		"exported": tracing.Value(d.metrics.Trace.SpansExported), "unexported": tracing.Value(d.metrics.Trace.ExportFailures),
+		"exported": metrics.Value(d.metrics.Trace.SpansExported), "unexported": metrics.Value(d.metrics.Trace.ExportFailures),
 		"unlogged": float64(d.logDropped()),
 	})
 	return rose["unexported"].After(rose["exported"]), !rose["unlogged"].IsZero()

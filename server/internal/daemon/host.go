@@ -17,7 +17,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/internal/daemon/savedsettings"
 	"sluice/stages/persist/wal"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // descriptorInterval is how often the open file descriptors are counted.
@@ -54,7 +54,7 @@ func inspectDataDir(c *config.Config, log *zap.Logger) (initialized bool, err er
 }
 
 // watchDescriptors counts the open file descriptors now and every ten minutes.
-func watchDescriptors(ctx context.Context, metrics *tracing.Metrics, log *zap.Logger) {
+func watchDescriptors(ctx context.Context, metrics *metrics.Metrics, log *zap.Logger) {
 	ticker := time.NewTicker(descriptorInterval)
 	defer ticker.Stop()
 	for {

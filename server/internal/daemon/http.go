@@ -16,7 +16,7 @@ import (
 	"sluice/internal/text"
 	"sluice/server/internal/browser"
 	"sluice/server/internal/drain"
-	"sluice/server/rpc"
+	"sluice/server/internal/transport"
 )
 
 const (
@@ -105,7 +105,7 @@ func (d *Daemon) serveHTTP(s *httpServer, handler http.Handler) {
 	s.server = newHTTPServer(handler)
 	s.server.ConnState = s.connState
 	s.conns.Track(s.server)
-	rpc.ServeHTTP2(s.server)
+	transport.ServeHTTP2(s.server)
 	d.tasks.Go(func() {
 		if err := s.server.Serve(s.listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			d.report(fmt.Errorf("serve %s: %w", s.url.String(), err))

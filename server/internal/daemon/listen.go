@@ -12,7 +12,8 @@ import (
 
 	"sluice/server/config"
 	"sluice/server/internal/daemon/connlimit"
-	"sluice/server/rpc"
+	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/transport"
 	"sluice/stages/replicate/peer"
 )
 
@@ -48,20 +49,20 @@ func (d *Daemon) listen(ctx context.Context) error {
 	}
 	d.metrics.Registry().MustRegister(limits)
 	d.conditions.Probe("connections", limits.Conditions)
-	sockets := rpc.ListenConfig{
+	sockets := transport.ListenConfig{
 		Client: withoutCovered(c.ListenClientURLs), HTTP: withoutCovered(c.ListenClientHTTPURLs), TLS: clientTLS,
-		Rejected:  rpc.LogRejected(d.log, "client"),
+		Rejected:  transport.LogRejected(d.log, "client"),
 		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress, Wrap: limits.Client.Wrap,
 	}
 	if peerTLS != nil {
 		peerTLS.NextProtos = []string{"http/1.1"} // the peer protocol is HTTP/1.1 only
 	}
 	if peerTLS != nil && !c.PeerSkipClientSANVerification {
-		peerTLS = rpc.VerifySAN(ctx, peerTLS)
+		peerTLS = tlsconfig.VerifySAN(ctx, peerTLS)
 	}
 	d.log.Info("configuring peer listeners", zap.Strings("listen-peer-urls", c.ListenPeerURLs.Strings()))
-	if d.peers, err = bindHTTP(ctx, rpc.ListenConfig{
-		TLS: peerTLS, Rejected: rpc.LogRejected(d.log, "peer"),
+	if d.peers, err = bindHTTP(ctx, transport.ListenConfig{
+		TLS: peerTLS, Rejected: transport.LogRejected(d.log, "peer"),
 		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress, Wrap: limits.Peer.Wrap,
 	}, c.ListenPeerURLs); err != nil {
 		d.logStartError("creating peer listener failed", err)
@@ -74,11 +75,11 @@ func (d *Daemon) listen(ctx context.Context) error {
 	d.clientConnState = limits.Client.CloseIdle
 	d.log.Info("configuring client listeners", zap.Strings("listen-client-urls", c.ListenClientURLs.Strings()))
 	d.warnPlaintext()
-	if d.endpoints, err = rpc.Listen(ctx, sockets); err != nil {
+	if d.endpoints, err = transport.Listen(ctx, sockets); err != nil {
 		return err
 	}
 	if clientTLS != nil && !c.ClientSkipClientSANVerification {
-		sockets.TLS = rpc.VerifySAN(ctx, clientTLS) // of the metrics URLs only, as in etcd
+		sockets.TLS = tlsconfig.VerifySAN(ctx, clientTLS) // of the metrics URLs only, as in etcd
 	}
 	sockets.Wrap = limits.Metrics.Wrap
 	d.metricsServers, err = bindHTTP(ctx, sockets, c.ListenMetricsURLs)
@@ -105,7 +106,7 @@ func (d *Daemon) warnPlaintext() {
 	}
 }
 
-func bindHTTP(ctx context.Context, sockets rpc.ListenConfig, urls config.URLs) ([]*httpServer, error) {
+func bindHTTP(ctx context.Context, sockets transport.ListenConfig, urls config.URLs) ([]*httpServer, error) {
 	var servers []*httpServer
 	for _, u := range withoutCovered(urls) {
 		l, err := sockets.Bind(ctx, u)

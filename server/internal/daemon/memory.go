@@ -12,7 +12,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/response"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // LimitMemory sizes the member for a limit other than that of --memory-limit. Call it before Start.
@@ -106,11 +106,11 @@ func logMemory(log *zap.Logger, p *memory.Plan) {
 func (d *Daemon) memoryUsage() memory.Usage {
 	p, own := &d.memory, d.metrics.Own
 	used := map[string]int64{
-		memory.ValueCache:      int64(tracing.Value(own.ValueCacheBytes)),
+		memory.ValueCache:      int64(metrics.Value(own.ValueCacheBytes)),
 		memory.ReadBudget:      d.clients.ReadBudgetUsed(),
-		memory.WatchWindow:     int64(tracing.Value(own.WatchWindowBytes)),
-		memory.RaftLog:         int64(tracing.Value(own.RaftLogBytes)),
-		memory.RaftUncommitted: int64(tracing.Value(own.RaftBacklogBytes)),
+		memory.WatchWindow:     int64(metrics.Value(own.WatchWindowBytes)),
+		memory.RaftLog:         int64(metrics.Value(own.RaftLogBytes)),
+		memory.RaftUncommitted: int64(metrics.Value(own.RaftBacklogBytes)),
 	}
 	boxes, _ := d.metrics.Flow()
 	for _, box := range boxes {

@@ -15,9 +15,10 @@ import (
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
-func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) runtime.Config {
+func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) runtime.Config {
 	version, err := members.ParseVersion(config.Version)
 	if err != nil {
 		panic(err) // a constant
@@ -92,7 +93,7 @@ func compactHashCheck(c *config.Config) time.Duration {
 	return c.CompactHashCheckTime
 }
 
-func rpcConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics, tracer *tracing.Tracer) rpc.Config {
+func rpcConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics, tracer *tracing.Tracer) rpc.Config {
 	return rpc.Config{
 		ServerVersion: config.Version, RequestBytesMax: int64(c.RequestBytesMax), TxnOpsMax: int(c.TxnOpsMax),
 		StreamsMax: c.ConcurrentStreamsMax, RequestTimeout: c.RequestTimeout(), ElectionTimeout: c.Election,

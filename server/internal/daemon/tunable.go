@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"sluice/internal/usage"
 	"sluice/runtime"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
@@ -63,7 +64,7 @@ func (d *Daemon) adminConfig() admin.Config {
 		Save:     func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
 		Forget:   func(names []string) error { return d.saved.Forget(names) },
 		Describe: func(values []settings.Value) { d.saved.Describe(values) },
-		Usage: func(ctx context.Context, q runtime.UsageQuery) (runtime.UsageReport, error) {
+		Usage: func(ctx context.Context, q usage.Query) (usage.Report, error) {
 			return runtime.Usage(ctx, d.member, q)
 		},
 		ArchiveBase: func(ctx context.Context) (uint64, error) { return runtime.RequestArchiveBase(ctx, d.member) },

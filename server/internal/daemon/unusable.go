@@ -7,7 +7,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/internal/adminsocket"
 	"sluice/server/internal/daemon/joining"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // ignoreUnusable ignores the variables and file keys of Sluice's own settings that fail only when their feature is set
@@ -37,7 +37,7 @@ func checkExporter(c *config.Config) error {
 	if !c.EnableTracing {
 		return nil
 	}
-	trial := &Daemon{cfg: c, log: zap.NewNop(), metrics: tracing.NewMetrics(false)}
+	trial := &Daemon{cfg: c, log: zap.NewNop(), metrics: metrics.New(false)}
 	defer trial.credentials.Stop()
 	_, err := trial.newExporter() // it is idle until it runs
 	return err

@@ -15,6 +15,7 @@ import (
 	"sluice/mailbox"
 	"sluice/server/internal/clientconn"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 const (
@@ -157,11 +158,11 @@ func (b *Budget) Resize(bytesMax int64) {
 }
 
 // Queue describes the waiting responses, for metrics.
-func (b *Budget) Queue() tracing.Turns {
+func (b *Budget) Queue() metrics.Turns {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w := b.waiting
-	return tracing.Turns{Waiting: int64(w.Len()), Bytes: w.Cost(), Clients: int64(w.Busy())}
+	return metrics.Turns{Waiting: int64(w.Len()), Bytes: w.Cost(), Clients: int64(w.Busy())}
 }
 
 // GateStats measures the waits for the budget.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"sluice/internal/periodic"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
 )
 
@@ -46,7 +45,7 @@ type reading struct {
 
 // Window watches one member's counters. A nil Window reports nothing. It is safe for concurrent use.
 type Window struct {
-	Metrics    *tracing.TraceMetrics
+	Metrics    *metrics.TraceMetrics
 	QueueSpans int64 // the value of --trace-span-queue above which the queue gets more memory
 
 	mu   sync.Mutex         // guards past
@@ -71,10 +70,10 @@ func (w *Window) Run(done <-chan struct{}) {
 }
 
 func (w *Window) read() (r reading) {
-	r.exported = tracing.Value(w.Metrics.Requests.WithLabelValues(metrics.TraceExported))
+	r.exported = metrics.Value(w.Metrics.Requests.WithLabelValues(metrics.TraceExported))
 	for i, l := range limits {
-		r.requests[i] = tracing.Value(w.Metrics.Requests.WithLabelValues(l.reason))
-		r.parts[i] = tracing.Value(w.Metrics.Dropped.WithLabelValues(l.reason))
+		r.requests[i] = metrics.Value(w.Metrics.Requests.WithLabelValues(l.reason))
+		r.parts[i] = metrics.Value(w.Metrics.Dropped.WithLabelValues(l.reason))
 	}
 	return r
 }

@@ -7,7 +7,7 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func TestReportNamesTheShareAndTheSettingForAMinute(t *testing.T) {
@@ -22,7 +22,7 @@ func TestReportNamesTheShareAndTheSettingForAMinute(t *testing.T) {
 		{"stamps", "raise --trace-ring-bytes", false, true},
 	} {
 		bubble.Test(t, func(t *testing.T) {
-			w := &Window{Metrics: tracing.NewMetrics(false).Trace}
+			w := &Window{Metrics: metrics.New(false).Trace}
 			go w.Run(t.Context().Done())
 			w.Metrics.Requests.WithLabelValues("exported").Add(3)
 			w.Metrics.Dropped.WithLabelValues(c.reason).Inc()

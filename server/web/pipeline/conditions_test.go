@@ -13,7 +13,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/runtime/bubble"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func kinds(found []Finding) (list []string) {
@@ -134,7 +134,7 @@ func TestOnlyLastingPressureIsAFinding(t *testing.T) {
 		defer synctest.Wait()
 		defer cancel()
 		go p.Run(ctx)
-		load := func(d time.Duration, each func(*tracing.Metrics), want ...string) {
+		load := func(d time.Duration, each func(*metrics.Metrics), want ...string) {
 			t.Helper()
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second) {
 				each(p.cfg.Metrics)
@@ -143,8 +143,8 @@ func TestOnlyLastingPressureIsAFinding(t *testing.T) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}
-		healthy := func(m *tracing.Metrics) { m.Own.RaftQuorum.Add(60 * time.Millisecond) }
-		strained := func(m *tracing.Metrics) { // too short for a finding of its own
+		healthy := func(m *metrics.Metrics) { m.Own.RaftQuorum.Add(60 * time.Millisecond) }
+		strained := func(m *metrics.Metrics) { // too short for a finding of its own
 			m.Own.RaftQuorum.Add(120 * time.Millisecond)
 			m.Own.AppendsDropped.Inc()
 		}

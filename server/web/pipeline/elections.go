@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sluice/server/internal/findings"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // elections follows the counter of lost leaders. Only Run uses it.
@@ -15,7 +15,7 @@ type elections struct {
 
 func (p *Pipeline) sampleElections() {
 	e, now := &p.elections, p.cfg.Now()
-	for ; e.count < tracing.Value(p.cfg.Metrics.Own.LeaderLosses); e.count++ {
+	for ; e.count < metrics.Value(p.cfg.Metrics.Own.LeaderLosses); e.count++ {
 		e.losses = append(e.losses[max(len(e.losses)+1-findings.RepeatsMin, 0):], now)
 	}
 	p.cfg.Conditions.Report("elections", findings.Elections(e.losses, now)...)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice/mailbox"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Gate is a limit that can make work wait or can reject it. Rates are per second.
@@ -27,7 +27,7 @@ type gateReading struct {
 }
 
 // readGates reads the gates that make work wait, those that reject requests, and the send queues towards peers.
-func readGates(m *tracing.Metrics) map[string]gateReading {
+func readGates(m *metrics.Metrics) map[string]gateReading {
 	gates := map[string]gateReading{}
 	for name, s := range m.Gates() {
 		gates[name] = gateReading{GateStats: s}

@@ -10,6 +10,7 @@ import (
 	"sluice/internal/mailboxes"
 	"sluice/server/internal/advice"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // historyMax is the number of readings, one per sampleEvery, that the advice is based on.
@@ -17,7 +18,7 @@ const historyMax = 60
 
 // history keeps the last minute's readings of the meters that the advice needs.
 type history struct {
-	metrics *tracing.Metrics
+	metrics *metrics.Metrics
 	tracer  *tracing.Tracer // may be nil
 	cpu     *tracing.CPUMeter
 	uptime  func() time.Duration
@@ -33,7 +34,7 @@ type history struct {
 func (h *history) sample() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	lagOf := func(class string) float64 { return tracing.Value(h.metrics.Own.WatchLag.WithLabelValues(class)) }
+	lagOf := func(class string) float64 { return metrics.Value(h.metrics.Own.WatchLag.WithLabelValues(class)) }
 	if lag := max(lagOf("blocked"), lagOf("scanning")); lag > 0 {
 		h.behind, h.lag = h.behind+sampleEvery.Seconds(), h.lag+lag*sampleEvery.Seconds()
 	}
@@ -43,7 +44,7 @@ func (h *history) sample() {
 	h.readings = append(h.readings, h.read(h.cpu.Sample()))
 	h.records = append(h.records[max(len(h.records)+1-historyMax, 0):], h.readings[len(h.readings)-1].Calls)
 	// The waits under the old leader would be blamed on the new one. The records keep those for the election.
-	leaders := tracing.Value(h.metrics.LeaderChanges)
+	leaders := metrics.Value(h.metrics.LeaderChanges)
 	if leaders != h.leaders {
 		h.readings = slices.Clone(h.readings[max(len(h.readings)-2, 0):])
 	}
@@ -80,7 +81,7 @@ func (h *history) read(cpu tracing.CPU) advice.Meters {
 	m := advice.Meters{
 		Seconds: h.uptime().Seconds(), CPU: cpu, Quorum: timing(h.metrics.Own.RaftQuorum.Read()),
 		Mailboxes: map[string]advice.Timing{}, Stages: map[string]advice.Stage{}, Gates: map[string]advice.Gate{},
-		Blame: h.metrics.Metrics.Trace.Blame(), Paused: timing(tracing.DurationsReading(h.metrics.Trace.Paused.Read())),
+		Blame: h.metrics.Trace.Blame(), Paused: timing(metrics.DurationsReading(h.metrics.Trace.Paused.Read())),
 		Behind: h.behind, Lag: h.lag,
 	}
 	h.readCalls(&m)
@@ -125,6 +126,6 @@ func (h *history) readCalls(m *advice.Meters) {
 	}
 }
 
-func timing(r tracing.DurationsReading) advice.Timing {
+func timing(r metrics.DurationsReading) advice.Timing {
 	return advice.Timing{Count: float64(buckets(r.Counts[:]).total()), Seconds: r.Sum.Seconds()}
 }

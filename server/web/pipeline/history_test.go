@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func TestMetersUnderTheOldLeaderAreForgottenButNotItsCalls(t *testing.T) {
-	h := history{metrics: tracing.NewMetrics(false), cpu: tracing.NewCPUMeter()}
+	h := history{metrics: metrics.New(false), cpu: tracing.NewCPUMeter()}
 	h.uptime = func() time.Duration { return 0 }
 	for range 5 {
 		h.sample()

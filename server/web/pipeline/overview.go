@@ -6,15 +6,15 @@ import (
 
 	"sluice/internal/steps"
 	"sluice/server/internal/advice"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // lockMethods are those of the Lock and Election services. They have no steps, and may wait for another client.
 var lockMethods = []string{"Lock", "Unlock", "Campaign", "Proclaim", "Leader", "Resign"}
 
 // loadOf adds up the unary calls since the member's start, and returns their histogram too.
-func loadOf(requests []tracing.RequestReading, times []steps.Time) (steps.Load, buckets) {
-	load, counts := steps.Load{Steps: times}, make(buckets, tracing.Buckets)
+func loadOf(requests []metrics.RequestReading, times []steps.Time) (steps.Load, buckets) {
+	load, counts := steps.Load{Steps: times}, make(buckets, metrics.Buckets)
 	for _, r := range requests {
 		if slices.Contains(lockMethods, r.Method) {
 			continue

@@ -18,6 +18,7 @@ import (
 	"sluice/server/internal/findings"
 	"sluice/server/internal/privilege/hide"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 const (
@@ -71,7 +72,7 @@ type State struct {
 
 // Config of a Pipeline; Allowed, Now and the fields after it are optional. Functions may be called by any goroutine.
 type Config struct {
-	Metrics *tracing.Metrics
+	Metrics *metrics.Metrics
 	Version string
 	Cluster uint64
 	Self    uint64
@@ -205,7 +206,7 @@ func (p *Pipeline) measure() *Figures {
 	}
 	f.Memory, f.Build, f.AlarmMembers, f.Capacity = st.Memory, p.cfg.Build, st.AlarmMembers, p.capacity(st)
 	f.Ignored, f.Features = st.Ignored, st.Features
-	f.Raft.Backlog = tracing.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
+	f.Raft.Backlog = metrics.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
 	p.sampler.meters(f)
 	if p.cfg.Settings != nil {
 		for i := range f.Gates {
@@ -218,11 +219,11 @@ func (p *Pipeline) measure() *Figures {
 // watch reads the gauges of the watchers.
 func (p *Pipeline) watch() Watch {
 	m := p.cfg.Metrics
-	w := Watch{Streams: int(tracing.Value(m.WatchStreams)), Pending: int(tracing.Value(m.PendingEvents))}
+	w := Watch{Streams: int(metrics.Value(m.WatchStreams)), Pending: int(metrics.Value(m.PendingEvents))}
 	for _, class := range []string{"live", "future", "scanning", "blocked", "compacted"} {
-		c := WatcherClass{Class: class, Watchers: int(tracing.Value(m.Own.WatchersBy.WithLabelValues(class)))}
+		c := WatcherClass{Class: class, Watchers: int(metrics.Value(m.Own.WatchersBy.WithLabelValues(class)))}
 		if class == "scanning" || class == "blocked" {
-			c.Lag = int64(tracing.Value(m.Own.WatchLag.WithLabelValues(class)))
+			c.Lag = int64(metrics.Value(m.Own.WatchLag.WithLabelValues(class)))
 		}
 		w.Classes = append(w.Classes, c)
 	}

@@ -20,6 +20,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // fake is a cluster of three: this member, 1, and two others whose answers a test decides.
 func fake(change func(*Config)) *Pipeline {
 	cfg := Config{
-		Metrics: tracing.NewMetrics(false), Version: "0.1", Cluster: 0xc1, Self: 1,
+		Metrics: metrics.New(false), Version: "0.1", Cluster: 0xc1, Self: 1,
 		Members: func() []Known {
 			return []Known{{ID: 3, Name: "a"}, {ID: 1, Name: "b"}, {ID: 2, Name: "c", Learner: true}}
 		},
@@ -59,8 +60,8 @@ func TestWindows(t *testing.T) {
 		box := mailbox.New[int](mailbox.Config{Name: "persist", Capacity: 1000})
 		stage := tracing.NewStage("persist", nil)
 		p := fake(nil)
-		p.cfg.Metrics.AddTurns("client", func() tracing.Turns { return tracing.Turns{Waiting: 5, Bytes: 600, Clients: 3} })
-		p.cfg.Metrics.SetFlow(func() []mailbox.Metered { return []mailbox.Metered{box} }, []*tracing.Stage{stage})
+		p.cfg.Metrics.AddTurns("client", func() metrics.Turns { return metrics.Turns{Waiting: 5, Bytes: 600, Clients: 3} })
+		p.cfg.Metrics.SetFlow(func() []mailbox.Metered { return []mailbox.Metered{box} }, []*metrics.Stage{stage.Meter()})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer synctest.Wait()
 		defer cancel()
@@ -113,7 +114,7 @@ func TestWindows(t *testing.T) {
 
 // Percentiles lie within the bucket that has them.
 func TestQuantiles(t *testing.T) {
-	b := make(buckets, tracing.Buckets)
+	b := make(buckets, metrics.Buckets)
 	if b.quantile(0.5) != 0 || b.worst() != 0 {
 		t.Error("nothing was measured, and it took some time")
 	}

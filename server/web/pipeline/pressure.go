@@ -6,7 +6,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/pacer"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Some meters are high in every burst, and matter only if they stay so. Their conditions have the windows, thresholds
@@ -74,7 +74,7 @@ func (p *pressure) observe(now time.Time, limits []limit) (found []condition.Con
 	return found
 }
 
-func limitsOf(m *tracing.Metrics, up time.Duration) (limits []limit) {
+func limitsOf(m *metrics.Metrics, up time.Duration) (limits []limit) {
 	saturated := func(total, perSecond float64, format, name string) {
 		limits = append(limits,
 			limit{ratio{total, up.Seconds()}, perSecond, saturatedFor, condition.Saturated.Warn(format, name)})
@@ -109,7 +109,7 @@ func limitsOf(m *tracing.Metrics, up time.Duration) (limits []limit) {
 	}
 	quorum := m.Own.RaftQuorum.Read()
 	slow(quorum.Counts[:], "the waits of {member} for a quorum", "the-leader-waits-for-its-followers")
-	return append(limits, limit{ratio{tracing.Value(m.Own.AppendsDropped), up.Seconds()}, 0, slowFor,
+	return append(limits, limit{ratio{metrics.Value(m.Own.AppendsDropped), up.Seconds()}, 0, slowFor,
 		condition.Saturated.Warn("{member} drops the leader's appends, because its backlog is full.").
 			See("a-disk-is-slow")})
 }

@@ -13,6 +13,7 @@ import (
 	"sluice/internal/steps"
 	"sluice/mailbox"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 const (
@@ -29,9 +30,9 @@ const (
 type reading struct {
 	at             time.Time
 	boxes          []mailbox.Stats
-	stages         []tracing.Reading
-	requests       []tracing.RequestReading
-	quorum, commit tracing.DurationsReading
+	stages         []metrics.Reading
+	requests       []metrics.RequestReading
+	quorum, commit metrics.DurationsReading
 	reads, applied float64
 	gates          map[string]gateReading
 	steps          []steps.Time
@@ -46,27 +47,27 @@ func (r *reading) box(name string) *mailbox.Stats {
 	return &mailbox.Stats{}
 }
 
-func (r *reading) request(method string) *tracing.RequestReading {
+func (r *reading) request(method string) *metrics.RequestReading {
 	for i := range r.requests {
 		if r.requests[i].Method == method {
 			return &r.requests[i]
 		}
 	}
-	return &tracing.RequestReading{}
+	return &metrics.RequestReading{}
 }
 
-func (r *reading) stage(name string) *tracing.Reading {
+func (r *reading) stage(name string) *metrics.Reading {
 	for i := range r.stages {
 		if r.stages[i].Name == name {
 			return &r.stages[i]
 		}
 	}
-	return &tracing.Reading{}
+	return &metrics.Reading{}
 }
 
 // sampler keeps the newest readings of a member's meters.
 type sampler struct {
-	metrics *tracing.Metrics
+	metrics *metrics.Metrics
 	tracer  *tracing.Tracer // may be nil
 	now     func() time.Time
 
@@ -114,7 +115,7 @@ func (s *sampler) read(r *reading) {
 	r.requests, r.gates = s.metrics.Requests(), readGates(s.metrics)
 	r.steps = s.tracer.StepTimes()
 	r.quorum, r.commit = s.metrics.Own.RaftQuorum.Read(), s.metrics.Own.RaftCommit.Read()
-	r.reads, r.applied = tracing.Value(s.metrics.Ranges), tracing.Value(s.metrics.ProposalsApplied)
+	r.reads, r.applied = metrics.Value(s.metrics.Ranges), metrics.Value(s.metrics.ProposalsApplied)
 }
 
 // meters fills in what the meters tell now, against what they told a window ago.
@@ -161,7 +162,7 @@ func (s *sampler) meters(f *Figures) {
 }
 
 // requestsOf are the methods that were called within the window, the most called first.
-func requestsOf(now []tracing.RequestReading, long, short *reading, rate func(float64) float64) []Request {
+func requestsOf(now []metrics.RequestReading, long, short *reading, rate func(float64) float64) []Request {
 	list := make([]Request, 0, len(now))
 	for i := range now {
 		r := &now[i]
@@ -208,7 +209,7 @@ func mailboxOf(now *mailbox.Stats, long, short *reading, rate func(float64) floa
 	return b
 }
 
-func stageOf(now *tracing.Reading, long, short *reading, rate func(float64) float64, window float64) Stage {
+func stageOf(now *metrics.Reading, long, short *reading, rate func(float64) float64, window float64) Stage {
 	before, late := long.stage(now.Name), short.stage(now.Name)
 	s := Stage{
 		Name: now.Name, Batches: rate(grown(now.Batches, before.Batches)), Items: rate(grown(now.Items, before.Items)),

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice/internal/calls"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // adviceWindow is the interval of advice that has no earlier report.
@@ -20,7 +20,7 @@ type spanLoss struct {
 }
 
 func (p *Pipeline) sampleSpanLoss() {
-	if lost := tracing.Value(p.cfg.Metrics.Trace.SpansDropped); lost != p.spanLoss.spans {
+	if lost := metrics.Value(p.cfg.Metrics.Trace.SpansDropped); lost != p.spanLoss.spans {
 		p.spanLoss.spans = lost
 		p.spanLoss.at.Store(new(p.cfg.Now()))
 	}
@@ -28,7 +28,7 @@ func (p *Pipeline) sampleSpanLoss() {
 
 // exportedTraces returns this member's slowest traces, without those that the collector may lack.
 func (p *Pipeline) exportedTraces() (traces []calls.Trace) {
-	if tracing.Value(p.cfg.Metrics.Trace.SpansExported) == 0 {
+	if metrics.Value(p.cfg.Metrics.Trace.SpansExported) == 0 {
 		return nil
 	}
 	lostAt := p.spanLoss.at.Load()

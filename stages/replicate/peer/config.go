@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/stages/replicate/peer/dial"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Config of a Transport. Fields in parentheses have that default.
@@ -49,7 +49,7 @@ type Config struct {
 	Images    Images    // nil: snapshots cannot be sent
 	Databases Databases // nil: snapshots cannot be received
 	Logger    *zap.Logger
-	Metrics   *tracing.PeerMetrics
+	Metrics   *metrics.PeerMetrics
 
 	// ControlBatches (256) and ControlBytesMax (80 MiB) limit what waits for one peer in the lane of all that is
 	// not MsgApp, LogBatches (256) and LogBytesMax (64 MiB) in that of MsgApp. A batch is what one Send brought.
@@ -113,7 +113,7 @@ func (c Config) withDefaults() Config {
 		c.Logger = zap.NewNop()
 	}
 	if c.Metrics == nil {
-		c.Metrics = tracing.NewPeerMetrics()
+		c.Metrics = metrics.NewPeerMetrics()
 	}
 	return c
 }

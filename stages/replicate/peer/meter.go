@@ -5,13 +5,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // meter are the series of one peer. A series appears when it first counts something, as in etcd, so that
 // dashboards do not show members that were never spoken to.
 type meter struct {
-	m            *tracing.PeerMetrics
+	m            *metrics.PeerMetrics
 	id           string
 	active       func() prometheus.Gauge
 	disconnected func() prometheus.Counter
@@ -22,7 +22,7 @@ type meter struct {
 	beats        func() prometheus.Counter // received link heartbeats, which come from nobody
 }
 
-func newMeter(m *tracing.PeerMetrics, local, id uint64) meter {
+func newMeter(m *metrics.PeerMetrics, local, id uint64) meter {
 	once := func(v *prometheus.CounterVec, label string) func() prometheus.Counter {
 		return sync.OnceValue(func() prometheus.Counter { return v.WithLabelValues(label) })
 	}
@@ -42,7 +42,7 @@ func newMeter(m *tracing.PeerMetrics, local, id uint64) meter {
 func (x *meter) sendFailed(n int) { x.sendFail().Add(float64(n)) }
 
 // deleteSeries deletes the series of a member that has left the cluster.
-func deleteSeries(m *tracing.PeerMetrics, id uint64) {
+func deleteSeries(m *metrics.PeerMetrics, id uint64) {
 	for _, family := range []interface{ DeletePartialMatch(prometheus.Labels) int }{
 		m.Known, m.Active, m.Disconnected, m.SentBytes, m.ReceivedBytes, m.SentFailures, m.ReceivedFailures,
 		m.RoundTrip, m.Acked, m.SnapshotSent, m.SnapshotSendFailed, m.SnapshotSending, m.SnapshotSendTime,

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"sluice/internal/testkit/wait"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func TestRemovedPeerLeavesNoSeries(t *testing.T) {
-	metrics := tracing.NewMetrics(false)
+	metrics := metrics.New(false)
 	series := func(id string) (names []string) {
 		families, err := metrics.Registry().Gather()
 		if err != nil {

@@ -28,7 +28,7 @@ type Config struct {
 	Upload      func(context.Context, []*tracepb.ResourceSpans) Result
 	InFlightMax int // concurrent calls of Upload
 	Logger      *zap.Logger
-	Metrics     *tracing.TraceMetrics
+	Metrics     *metrics.TraceMetrics
 }
 
 // Queue implements tracing.SpanBuffer. It is safe for concurrent use.

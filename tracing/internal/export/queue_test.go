@@ -14,11 +14,12 @@ import (
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 func run(t *testing.T, upload func() Result) *Queue {
 	q := New(Config{
-		InFlightMax: 4, Logger: zap.NewNop(), Metrics: tracing.NewMetrics(false).Trace,
+		InFlightMax: 4, Logger: zap.NewNop(), Metrics: metrics.New(false).Trace,
 		Upload: func(context.Context, []*tracepb.ResourceSpans) Result { return upload() },
 	})
 	ended := make(chan error)
@@ -46,7 +47,7 @@ func TestASlowCollectorGetsSeveralExportsAtOnce(t *testing.T) {
 		write(q, 1500, 5)
 		wait.Advance(2 * time.Second)
 		spans, bytes := q.Backlog()
-		if n := tracing.Value(q.cfg.Metrics.Requests.WithLabelValues("exported")); n != 7500 || spans != 0 || bytes != 0 {
+		if n := metrics.Value(q.cfg.Metrics.Requests.WithLabelValues("exported")); n != 7500 || spans != 0 || bytes != 0 {
 			t.Errorf("%g exported, %d spans and %d bytes left", n, spans, bytes)
 		}
 	})

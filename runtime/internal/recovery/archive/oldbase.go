@@ -6,7 +6,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/text"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // OldBase returns a probe with the rule of SluiceArchiveBaseOld: the log is still uploaded, but no base has been for
@@ -18,10 +18,10 @@ func (m Metrics) OldBase() func() []condition.Condition {
 	return func() []condition.Condition {
 		mu.Lock()
 		defer mu.Unlock()
-		if n := tracing.Value(m.objects); n > objects {
+		if n := metrics.Value(m.objects); n > objects {
 			objects, uploaded = n, time.Now()
 		}
-		taken := int64(tracing.Value(m.newestBase))
+		taken := int64(metrics.Value(m.newestBase))
 		age := time.Since(time.Unix(taken, 0))
 		return condition.If(taken > 0 && age > 48*time.Hour && time.Since(uploaded) < time.Hour,
 			condition.Archive.Warn("The newest base snapshot that {member} knows is %s old.", text.Duration(age)))

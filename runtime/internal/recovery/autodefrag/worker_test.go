@@ -14,6 +14,7 @@ import (
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // fakeMember has a file that is mostly free. Its cached view of its one peer is always empty.
@@ -91,7 +92,7 @@ func TestRunningCopyIsAbortedByAFenceOrLackOfRoom(t *testing.T) {
 			return w.CheckCopy(1)
 		}
 		w.review(t.Context())
-		if got := tracing.Value(w.cfg.Metrics.failures); got != 1 {
+		if got := metrics.Value(w.cfg.Metrics.failures); got != 1 {
 			t.Errorf("%s: %v failures, want 1", name, got)
 		}
 		if err := w.CheckCopy(1); err != nil {

@@ -9,7 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/internal/archive/replay"
-	"sluice/runtime"
+	"sluice/internal/dbcheck"
+	"sluice/stages/wire"
 )
 
 // past is the state that a revert goes back to. Without a file or an archive, it is in the cluster's history.
@@ -74,7 +75,8 @@ func (p *past) records(ctx context.Context, c *cluster, all selection) records {
 	}
 	return func(yield func(*mvccpb.KeyValue, error) bool) {
 		wanted, s := true, all.cover() // one range, because each call checks the whole file
-		revision, err := runtime.FileKeys(ctx, p.file, s.key, s.end, p.revision, func(kv *mvccpb.KeyValue) bool {
+		request := wire.RangeRequest{Key: s.key, RangeEnd: s.end, Revision: p.revision}
+		revision, err := dbcheck.Keys(ctx, p.file, request, func(kv *mvccpb.KeyValue) bool {
 			wanted = !all.contains(kv.Key) || yield(kv, nil)
 			return wanted
 		})

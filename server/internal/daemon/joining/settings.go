@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/archive/replay"
 	"sluice/internal/durable/smallfile"
 	"sluice/runtime"
 	"sluice/server/config"
@@ -105,7 +106,7 @@ func Pinned(c *config.Config) bool {
 	}
 	s, err := source(c)
 	ownArchive := s.Archive.URL != "" && strings.TrimRight(from, "/") == strings.TrimRight(c.Text("archive-url"), "/")
-	return err != nil || !ownArchive || s.Archive.History != "" || s.Target != runtime.ArchiveTarget{}
+	return err != nil || !ownArchive || s.Archive.History != "" || s.Target != replay.Target{}
 }
 
 // founds reports whether this member is certain to be the one that founds its cluster.

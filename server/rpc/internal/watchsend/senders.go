@@ -19,6 +19,7 @@ import (
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // Config configures Senders. All fields but Recheck are required.
@@ -34,7 +35,7 @@ type Config struct {
 	// Recheck cancels a watcher when its user loses the permission to read its keys.
 	Recheck bool
 	Buffers mem.BufferPool
-	Metrics *tracing.Metrics
+	Metrics *metrics.Metrics
 	Tracer  *tracing.Tracer // counts the watchers that end with an error; may be nil
 	Logger  *zap.Logger
 	Now     func() time.Time

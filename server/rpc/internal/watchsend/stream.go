@@ -12,7 +12,7 @@ import (
 	"sluice/server/internal/clientconn"
 	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 const (
@@ -28,7 +28,7 @@ type Stream struct {
 	held   heldStream       // nil if ss does not implement it
 	pieces pieceStream      // likewise
 	conn   *clientconn.Conn // nil if the connection is not tracked
-	meters *tracing.RPC
+	meters *metrics.RPC
 	st     *watch.Stream
 	guard  *guard // nil without Config.Recheck
 	ctx    context.Context
@@ -59,7 +59,7 @@ type pieceStream interface {
 // Open opens a stream of the watch stage whose responses go to ss, and are counted in meters. Sending stops when ctx
 // ends. A failure to send calls cancel, which must end ctx. The caller must close the stream.
 func (s *Senders) Open(
-	ctx context.Context, cancel context.CancelCauseFunc, ss grpc.ServerStream, meters *tracing.RPC,
+	ctx context.Context, cancel context.CancelCauseFunc, ss grpc.ServerStream, meters *metrics.RPC,
 ) *Stream {
 	w := &Stream{s: s, ss: ss, conn: clientconn.FromContext(ctx), meters: meters, ctx: ctx, cancel: cancel}
 	w.held, _ = ss.(heldStream)

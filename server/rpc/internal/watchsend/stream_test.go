@@ -9,7 +9,7 @@ import (
 	"sluice/server/internal/response"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // nowhere is a buffering stream that discards its messages.
@@ -24,7 +24,7 @@ func (nowhere) Flush()                                      {}
 func TestAllocationsPerWatchResponse(t *testing.T) {
 	s := New(Config{
 		Header:  func(revision int64) wire.Header { return wire.Header{ClusterID: 1, MemberID: 2, Revision: revision} },
-		Metrics: tracing.NewMetrics(false),
+		Metrics: metrics.New(false),
 	})
 	b := s.batches.Get().(*batch)
 	const messages = 64

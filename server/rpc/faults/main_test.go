@@ -19,6 +19,8 @@ import (
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime"
+	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
 )
@@ -44,7 +46,7 @@ type served struct {
 	*runtime.Member
 	cfg     runtime.Config
 	address string
-	pool    *rpc.PoisonPool
+	pool    *response.PoisonPool
 	server  *rpc.Server
 	ended   chan error
 	cut     bool // a connection was cut: grpc leaves what it has queued to the garbage collector
@@ -53,7 +55,7 @@ type served struct {
 // serve starts a member whose buffers are poisoned, until the test ends.
 func serve(t *testing.T, boxes runtime.Mailboxes, change func(*runtime.Config, *rpc.Config)) *served {
 	t.Helper()
-	s := &served{pool: rpc.NewPoisonPool(), ended: make(chan error, 1)}
+	s := &served{pool: response.NewPoisonPool(), ended: make(chan error, 1)}
 	s.cfg = runtime.Config{
 		Name: "m1", DataDir: filepath.Join(t.TempDir(), "data"), InitialCluster: "m1=http://127.0.0.1:2",
 		AdvertiseClientURLs: []string{"http://127.0.0.1:1"}, AdvertisePeerURLs: []string{"http://127.0.0.1:2"},
@@ -76,7 +78,7 @@ func serve(t *testing.T, boxes runtime.Mailboxes, change func(*runtime.Config, *
 	case <-s.Done():
 		t.Fatal(s.Stop(context.Background()))
 	}
-	endpoints, err := rpc.Listen(t.Context(), rpc.ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}})
+	endpoints, err := transport.Listen(t.Context(), transport.ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
