@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/reconfig"
-	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/monitor"
 	"sluice/runtime/internal/retired"
@@ -22,18 +21,12 @@ import (
 )
 
 var (
-	// ErrNoClusterInfo means that no peer of the cluster to join returned its member list.
-	ErrNoClusterInfo = bootstrap.ErrNoClusterInfo
-	// ErrIncompatible means that the version of the cluster to join is unknown or unsupported.
-	ErrIncompatible = bootstrap.ErrIncompatible
 	// ErrInconsistent prevents the start of a member whose keys differ from its peers'.
 	ErrInconsistent = monitor.ErrInconsistent
 	// ErrNotLeader rejects a request that only the leader can serve.
 	ErrNotLeader = leadership.ErrNotLeader
 	// ErrBadTransferee rejects a leadership transfer to a member that is fenced or not a voter.
 	ErrBadTransferee = leadership.ErrBadTransferee
-	// ErrUnhealthy means that no connected voter can take over leadership.
-	ErrUnhealthy = leadership.ErrUnhealthy
 	// ErrRemoved stops a member that was removed from its cluster.
 	ErrRemoved = leadership.ErrRemoved
 	// ErrSuperseded accompanies ErrRemoved if the member was replaced while its data directory was missing.

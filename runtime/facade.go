@@ -91,9 +91,6 @@ func (m *Member) OpenWatch(cfg watch.StreamConfig) *watch.Stream { return m.watc
 // Leases lists the lease ids, on the leader by ascending remaining time.
 func (m *Member) Leases(ctx context.Context) ([]int64, error) { return m.expire.Leases(ctx) }
 
-// NewID returns an id that no other request or lease of this cluster has.
-func (m *Member) NewID() uint64 { return m.propose.NextID() }
-
 // DBSize is the database's size as of its last commit, and the quota: <= 0 means none.
 func (m *Member) DBSize() (total, inUse, quota int64) {
 	total, inUse = m.apply.Size()

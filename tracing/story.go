@@ -211,20 +211,6 @@ func (t *Trail) before(st Stamp, since int64) (list []Stamp) {
 	return list
 }
 
-// ReadRound looks up the round with this number that peer, 0 for this member, has asked for.
-func (t *Trails) ReadRound(round, peer uint64) (found Stamp) {
-	if t == nil || round == 0 {
-		return found
-	}
-	t.Round.Each(round, func(st Stamp) bool {
-		if st.Peer == peer {
-			found = st
-		}
-		return found.Out == 0
-	})
-	return found
-}
-
 // roundIndex finds many read rounds of one member. A leader's trail mixes the rounds of all members, so each search
 // through it would be linear.
 type roundIndex struct {

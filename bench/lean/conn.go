@@ -214,13 +214,6 @@ func (c *Conn) Send(s *Stream, msg []byte, last bool) error {
 	return nil
 }
 
-// Cancel gives s up. Its handler hears nothing more of it.
-func (c *Conn) Cancel(s *Stream) {
-	c.out = appendFrame(c.out, http2.FrameRSTStream, 0, s.id, 4)
-	c.out = binary.BigEndian.AppendUint32(c.out, uint32(http2.ErrCodeCancel))
-	delete(c.streams, s.id)
-}
-
 // Buffered is how many bytes wait for a Flush.
 func (c *Conn) Buffered() int { return len(c.out) }
 

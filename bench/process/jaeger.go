@@ -129,16 +129,6 @@ type JaegerDetails struct {
 	Warnings []string
 }
 
-// Trace returns the spans of a trace; none, with an error, while it does not know it.
-func (j *Jaeger) Trace(ctx context.Context, id string) ([]JaegerSpan, error) {
-	details, err := j.Details(ctx, id)
-	var spans []JaegerSpan
-	for _, s := range details {
-		spans = append(spans, s.JaegerSpan)
-	}
-	return spans, err
-}
-
 // Details is like Trace, and includes timings and warnings.
 func (j *Jaeger) Details(ctx context.Context, id string) ([]JaegerDetails, error) {
 	return j.spans(ctx, "/api/traces/"+id)

@@ -143,15 +143,6 @@ func ProcessCPU(pid int) (time.Duration, error) { return process.CPUTime(pid) }
 // Readings are the samples of one scrape, by name and labels.
 type Readings map[string]float64
 
-// Since returns how much each sample has grown.
-func (r Readings) Since(before Readings) Readings {
-	diff := Readings{}
-	for name, v := range r {
-		diff[name] = v - before[name]
-	}
-	return diff
-}
-
 // plus adds up the samples of both by name; what only one of them has is taken over.
 func (r Readings) plus(o Readings) Readings {
 	sum := Readings{}

@@ -5,7 +5,6 @@
 package longtest
 
 import (
-	"flag"
 	"os"
 	"strconv"
 	"testing"
@@ -35,15 +34,6 @@ func Only(t testing.TB) {
 	t.Helper()
 	if !Enabled() {
 		t.Skip("long test: set " + variable + "=1 to run it")
-	}
-}
-
-// OnlyWith skips the test unless the command line sets the named flag. It is for measurements and searches that are too
-// slow for the long form. Sluice's own tests use package optional instead, which reports no skip.
-func OnlyWith(t testing.TB, name string) {
-	t.Helper()
-	if f := flag.Lookup(name); f.Value.String() == f.DefValue {
-		t.Skip("optional test: pass -" + name + " to run it")
 	}
 }
 

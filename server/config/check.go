@@ -28,12 +28,6 @@ const (
 	ModeQuota    = "quota"
 )
 
-// The values of --transport.
-const (
-	TransportNative = "native"
-	TransportGRPC   = "grpc-go"
-)
-
 var errAdvertiseUnset = errors.New(
 	"--advertise-client-urls is required when --listen-client-urls is set explicitly")
 

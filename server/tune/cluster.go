@@ -154,11 +154,6 @@ func (m *Member) Change(ctx context.Context, changes map[string]string) ([]setti
 	return m.change(ctx, changes, nil, false)
 }
 
-// Save is like Change, but the new values also last across restarts.
-func (m *Member) Save(ctx context.Context, changes map[string]string) ([]settings.Value, error) {
-	return m.change(ctx, changes, nil, true)
-}
-
 // writable returns the reason why the member would refuse any change, or nil.
 func (m *Member) writable() error {
 	if m.err == nil && !m.route.Socket && !m.auth {

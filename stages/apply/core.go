@@ -58,7 +58,7 @@ type core struct {
 	index, term uint64 // of the last applied entry
 	ledTerm     uint64 // of the last first entry of a term
 	confState   bool   // raft's configuration has changed since the last seal
-	replaying   bool   // see Stage.Replay
+	replaying   bool   // see Stage.ReplayEvents
 }
 
 // outcome is what a run of entries led to, for the shell to send. Step appends to it.

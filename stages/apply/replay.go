@@ -9,17 +9,14 @@ import (
 	"sluice/stages/wire"
 )
 
-// Replay applies committed entries in place of Run and its workers, and emits nothing. It stops once the store has
-// reached revisionMax. Compactions are carried out at once, so the database grows no further than a member's would.
+// ReplayEvents applies committed entries in place of Run and its workers, and emits nothing. It stops once the store
+// has reached revisionMax. Compactions are carried out at once, so the database grows no further than a member's would.
 // It returns the index of the last applied entry.
 //
 // The resulting membership can differ from the cluster's, because the log does not say which learners --max-learners
 // has refused. The attributes of an unknown member are therefore skipped. A restore replaces the membership anyway.
-func (s *Stage) Replay(ctx context.Context, entries []*raftpb.Entry, revisionMax int64) (index uint64, err error) {
-	return s.ReplayEvents(ctx, entries, revisionMax, nil)
-}
-
-// ReplayEvents is Replay that passes the events of each entry to visit, with the user who made the request.
+//
+// visit, unless it is nil, gets the events of each entry, with the user who made the request.
 func (s *Stage) ReplayEvents(
 	ctx context.Context, entries []*raftpb.Entry, revisionMax int64, visit func(user string, events []wire.Event),
 ) (index uint64, err error) {

@@ -39,15 +39,15 @@ type Requests struct {
 // Watch makes a Requests from a counter that grows with every short request, or with every batch of them.
 func Watch(count func() uint64) *Requests { return &Requests{count: count, base: time.Now()} }
 
-// coming says whether there was a request within so long a time, as far as those have noticed who ask.
-func (r *Requests) coming(now time.Time, within time.Duration) bool {
+// coming says whether there was a request recently, as far as those have noticed who ask.
+func (r *Requests) coming(now time.Time) bool {
 	since := int64(now.Sub(r.base))
 	if n := r.count(); n != r.seen.Load() {
 		r.seen.Store(n)
 		r.at.Store(since)
 		return true
 	}
-	return since-r.at.Load() < int64(within)
+	return since-r.at.Load() < int64(recent)
 }
 
 // Pace is that of one piece of long work, on one goroutine.
@@ -86,7 +86,7 @@ func (p *Pace) yield(stint time.Duration) {
 	}
 	now := time.Now()
 	switch {
-	case !p.requests.coming(now, recent):
+	case !p.requests.coming(now):
 		p.began = now
 	case now.Sub(p.began) >= stint:
 		if runtime.GOMAXPROCS(0) <= restingCoresMax { // it can change, with a container's CPU limit
@@ -95,7 +95,3 @@ func (p *Pace) yield(stint time.Duration) {
 		p.began = time.Now()
 	}
 }
-
-// Wanted says whether there were requests within the last second. It is for work on the disk, of which there is no
-// second one: even rare requests wait behind it.
-func (p *Pace) Wanted() bool { return p.requests != nil && p.requests.coming(time.Now(), time.Second) }

@@ -143,14 +143,7 @@ func (s *Stage) SetRevokeRate(ctx context.Context, perSecond int) error {
 	return s.cfg.Self.Send(ctx, rateMsg{int64(max(perSecond, 1))})
 }
 
-// MeterGates calls register for the revocation rate, at which expired leases wait.
-func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	for name, gate := range s.Gates() {
-		register(name, gate.Stats)
-	}
-}
-
-// Gates returns the gates that MeterGates registers, by name.
+// Gates returns the revocation rate, at which expired leases wait, by name.
 func (s *Stage) Gates() map[string]*mailbox.Gate {
 	return map[string]*mailbox.Gate{"revoke-rate": &s.atRate}
 }

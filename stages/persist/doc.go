@@ -17,5 +17,5 @@
 //	moment for the clients that it has answered (core_linger.go).
 //
 // When full:  replicate keeps what it has no credit for, in one pending batch of its own.
-// Restart:    wal.ValidSnapshots and wal.Open give back what was acknowledged; see runtime's boot.
+// Restart:    wal.Recover gives back what was acknowledged; see runtime's boot.
 package persist

@@ -78,14 +78,7 @@ type Stage struct {
 	atLinger, atBatchBytes mailbox.Gate
 }
 
-// MeterGates calls register for each limit of this stage that can make entries wait.
-func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	for name, gate := range s.Gates() {
-		register(name, gate.Stats)
-	}
-}
-
-// Gates returns the gates that MeterGates registers, by name.
+// Gates returns the limits of this stage that can make entries wait, by name.
 func (s *Stage) Gates() map[string]*mailbox.Gate {
 	return map[string]*mailbox.Gate{"batch-persist-linger": &s.atLinger, "batch-persist-bytes": &s.atBatchBytes}
 }

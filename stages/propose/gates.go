@@ -22,14 +22,7 @@ type gateMeters struct {
 	slots mailbox.Gate
 }
 
-// MeterGates calls register for each limit of this stage that can make requests wait, apart from its mailboxes.
-func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	for name, gate := range s.Gates() {
-		register(name, gate.Stats)
-	}
-}
-
-// Gates returns the gates that MeterGates registers, by name.
+// Gates returns the limits of this stage that can make requests wait, apart from its mailboxes, by name.
 func (s *Stage) Gates() map[string]*mailbox.Gate {
 	return map[string]*mailbox.Gate{
 		"no-leader":              &s.gates.lanes[heldWithoutLeader],

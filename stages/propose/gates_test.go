@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"sluice/internal/testkit/wait"
-	"sluice/mailbox"
 	"sluice/runtime/bubble"
 )
 
@@ -50,15 +49,15 @@ func TestWaitsAreChargedToTheGateThatHoldsThem(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			callers := proposeFromClients(ctx, s, 10, func(error) {})
 			wait.Advance(time.Second)
-			s.MeterGates(func(name string, read func() mailbox.GateStats) {
+			for name, meter := range s.Gates() {
 				want := time.Duration(0)
 				if name == gate {
 					want = time.Duration(c.held) * time.Second
 				}
-				if got := read().Wait; got != want {
+				if got := meter.Stats().Wait; got != want {
 					t.Errorf("held by %s: the wait at %s is %v, want %v", gate, name, got, want)
 				}
-			})
+			}
 			cancel()
 			callers.Wait()
 		})

@@ -63,9 +63,6 @@ func (p *published) tickAge(now int64) time.Duration {
 // Committed returns the commit index.
 func (s *Stage) Committed() uint64 { return s.published.committed.Load() }
 
-// Stored returns the last committed entry that is synced to this member's WAL.
-func (s *Stage) Stored() uint64 { return s.published.stored.Load() }
-
 // UnsyncedBytes returns the size of the entries that are applied but not yet synced to this member's WAL.
 func (s *Stage) UnsyncedBytes() int64 { return s.published.unsynced.Load() }
 

@@ -234,7 +234,7 @@ func TestOnlyTheHelpersSkipTests(t *testing.T) {
 		}
 		for node := range ast.Preorder(file) {
 			s, ok := node.(*ast.SelectorExpr)
-			if ok && slices.Contains([]string{"Skip", "Skipf", "SkipNow", "OnlyWith"}, s.Sel.Name) &&
+			if ok && slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, s.Sel.Name) &&
 				types.ExprString(s.X) != "zap" {
 				t.Errorf("%s: use process.SkipMissing, which fails in CI, longtest.Only or optional.Tests",
 					fset.Position(s.Pos()))

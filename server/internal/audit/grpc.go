@@ -116,11 +116,6 @@ func (a *Calls) Request(ctx context.Context, request Carrier, err error) {
 	a.End(c, nil, err)
 }
 
-// RefusedRequest is Request for one that has failed. The public API exposes it.
-func (a *Calls) RefusedRequest(ctx context.Context, request Carrier, err error) {
-	a.Request(ctx, request, err)
-}
-
 func (l *Log) originOf(ctx context.Context) origin {
 	if _, native := h2.CallOf(ctx); !native { // in-process connections always use grpc-go
 		if o, ok := l.forwardedOrigin(ctx); ok {

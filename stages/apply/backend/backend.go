@@ -258,14 +258,7 @@ func (b *Backend) Seal(ctx context.Context, s Seal) error {
 	return b.because(err)
 }
 
-// MeterGates calls register for the limit on sealed buffers, at which apply waits for the database writer.
-func (b *Backend) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	for name, gate := range b.Gates() {
-		register(name, gate.Stats)
-	}
-}
-
-// Gates returns the gates that MeterGates registers, by name.
+// Gates returns the limit on sealed buffers, at which apply waits for the database writer, by name.
 func (b *Backend) Gates() map[string]*mailbox.Gate {
 	return map[string]*mailbox.Gate{"sealed-buffers": &b.atSlots}
 }
@@ -426,9 +419,6 @@ func (b *Backend) ReadTransactions() int64 {
 	}
 	return t.file.open.Load()
 }
-
-// Mailbox returns the writer's mailbox for meters and settings.
-func (b *Backend) Mailbox() mailbox.Metered { return b.in }
 
 // Mailboxes returns Mailbox and the queue of sealed buffers, for metrics. That queue's limits must not be changed.
 func (b *Backend) Mailboxes() []mailbox.Metered { return []mailbox.Metered{b.in, b.seals} }
