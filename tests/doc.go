@@ -4,7 +4,7 @@
 //
 // # Skips
 //
-// t.Skip is forbidden. process.SkipMissing skips for a missing tool or permission, but fails in CI. external.Need and
+// t.Skip is forbidden. need.SkipMissing skips for a missing tool or permission, but fails in CI. external.Need and
 // slow.Test leave a test out of the default form, and longtest.Only also out of the medium one. optional.Tests leaves it
 // out unless its flag is given.
 //

@@ -176,7 +176,7 @@ func TestCompareEndsWithRatios(t *testing.T) {
 	earlier, err := filepath.Abs("testdata/compare.json")
 	must(t, err)
 	out := start(t, []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)},
-		"bench", "compare", "-only", "W1", "-headline", "-quick", "-ops", "20", "-against", earlier).finish(0)
+		"./bench", "compare", "-only", "W1", "-headline", "-quick", "-ops", "20", "-against", earlier).finish(0)
 	wantAll(t, out, "put-latency: put 256 B, 1x1, stock client metric before now")
 	if !regexp.MustCompile(`peak memory put-latency 1( \(?[\d.]+\)?){5}$`).MatchString(out) ||
 		strings.Contains(out, "gate") {
@@ -208,8 +208,8 @@ func TestMistakesAreExplained(t *testing.T) {
 	for args, want := range map[string]string{
 		"bench --sluice-flags --nope": "member m1 exited (exit status 2): flag provided but not defined",
 		"bench --endpoints " + closed: "connection refused",
-		"bench compare --quick":       "needs Sluice's source and Go",
-		"bench check":                 "needs Sluice's source and Go",
+		"./bench compare --quick":     "needs Sluice's source and Go",
+		"./bench check":               "needs Sluice's source and Go",
 		"bench sweep --vary pre-vote=true,false --endpoints " + closed: "cannot change while a member runs",
 	} {
 		wantAll(t, start(t, []string{"XDG_CACHE_HOME=" + t.TempDir()}, strings.Fields(args)...).finish(1), want)
@@ -218,8 +218,8 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestEveryCommandHasHelp(t *testing.T) {
 	t.Parallel()
-	for _, command := range []string{"local", "bench", "bench sweep", "bench compare", "bench check"} {
+	for _, command := range []string{"local", "bench", "bench sweep", "./bench compare", "./bench check"} {
 		wantAll(t, start(t, nil, strings.Fields(command+" --help")...).finish(0),
-			"Usage: sluice "+command, "--sluice-flags")
+			"Usage: "+strings.Replace("sluice "+command, "sluice ./", "", 1), "--sluice-flags")
 	}
 }

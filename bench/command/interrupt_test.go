@@ -66,7 +66,7 @@ func TestOutputPathsAreCheckedBeforeTheRun(t *testing.T) {
 		{"bench", "--json", dir},
 		{"bench", "--cpuprofile", missing},
 		{"bench", "sweep", "--json", missing},
-		{"bench", "compare", "--report", missing},
+		{"./bench", "compare", "--report", missing},
 	} {
 		p := start(t, nil, args...)
 		wantAll(t, p.finish(1), "cannot save the results")

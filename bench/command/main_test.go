@@ -15,6 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/developer"
 	"sluice/bench/process"
 	"sluice/internal/ports"
 	"sluice/internal/testkit"
@@ -24,7 +25,15 @@ import (
 // patience bounds every wait. It is far above what any step needs.
 const patience = wait.Limit
 
-func TestMain(m *testing.M) { testkit.Main(m) }
+// asDeveloper is the variable that makes this test binary run as "go run ./bench" does.
+const asDeveloper = "RUN_AS_BENCH"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asDeveloper) != "" {
+		os.Exit(developer.Main(os.Args[1:]))
+	}
+	testkit.Main(m)
+}
 
 // output collects a process's output while the test reads it.
 type output struct {
@@ -60,6 +69,11 @@ func start(t *testing.T, env []string, args ...string) *program {
 	temp, err := os.MkdirTemp("", "t")
 	must(t, err)
 	p := &program{t: t, cmd: exec.Command(sluice, args...), temp: temp, exited: make(chan struct{})}
+	if args[0] == "./bench" {
+		self, err := os.Executable()
+		must(t, err)
+		p.cmd, env = exec.Command(self, args[1:]...), append(env, asDeveloper+"=1", "SLUICE_PROGRAM="+sluice)
+	}
 	p.cmd.Env = append([]string{"PATH=" + filepath.Dir(sluice), "TMPDIR=" + temp, "XDG_RUNTIME_DIR=" + temp}, env...)
 	p.cmd.Env = append(p.cmd.Env, "SLUICE_DEFAULT_ENDPOINT=")
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = temp, &p.stdout, &p.stderr

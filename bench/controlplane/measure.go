@@ -17,7 +17,6 @@ import (
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
-	"sluice/bench/workload"
 )
 
 const planeName, workloadName = "control plane", "workload"
@@ -68,7 +67,7 @@ func withStore(ctx context.Context, s server, n int, use func(store) error) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Stop()) }()
-	err = workload.RequireCertificates(c.Cluster, c.Dir)
+	err = process.RequireCertificates(c.Cluster, c.Dir)
 	for _, d := range c.Members {
 		err = errors.Join(err, d.UseKubeadmFlags())
 	}
@@ -147,7 +146,7 @@ func (s store) profile(ctx context.Context, work func() error, dir string) error
 	}
 	var ends []func() error
 	var daemons []*process.Daemon
-	profilers := make([]workload.Profiler, len(s.Members))
+	profilers := make([]process.Profiler, len(s.Members))
 	for i, d := range s.Members {
 		d = &process.Daemon{Name: d.Name, Client: d.Client, TLS: d.TLS} // the metrics port serves no profiles
 		daemons, ends = append(daemons, d), append(ends, profilers[i].Begin(ctx, d))

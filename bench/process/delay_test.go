@@ -1,4 +1,4 @@
-package process
+package process_test
 
 import (
 	"errors"
@@ -6,24 +6,26 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"sluice/bench/process"
 )
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	CleanUp()
+	process.CleanUp()
 	os.Exit(code)
 }
 
 // A daemon whose syncs are delayed takes that long for a put and is the process that is measured.
 func TestDelaySyncs(t *testing.T) {
-	program := NeedSluice(t)
-	d, err := New(program, t.TempDir())
+	program := process.NeedSluice(t)
+	d, err := process.New(program, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	const delay = 20 * time.Millisecond
-	if err := d.DelaySyncs(t.Context(), delay); errors.Is(err, ErrCannotDelay) {
-		SkipMissing(t, err)
+	if err := d.DelaySyncs(t.Context(), delay); errors.Is(err, process.ErrCannotDelay) {
+		process.SkipMissing(t, err)
 	} else if err != nil {
 		t.Fatal(err)
 	}

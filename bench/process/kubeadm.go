@@ -2,7 +2,6 @@ package process
 
 import (
 	"sync"
-	"testing"
 
 	"sluice/internal/ports"
 )
@@ -13,12 +12,8 @@ var kubeadm = sync.OnceValues(foreign{
 	ldflags: "-s -w -X k8s.io/component-base/version.gitVersion=v" + kubeVersion,
 }.build)
 
-// NeedKubeadm returns kubeadm and kube-apiserver to a test. Building them takes minutes, unless the variables
-// SLUICE_KUBEADM and SLUICE_KUBE_APISERVER name programs to use instead.
-func NeedKubeadm(t testing.TB) (program, apiServer string) {
-	t.Helper()
-	return need(t, "kubeadm", kubeadm), need(t, "kube-apiserver", KubeAPIServer)
-}
+// Kubeadm returns kubeadm. The environment variable SLUICE_KUBEADM names a program to use instead.
+func Kubeadm() (string, error) { return kubeadm() }
 
 // UseKubeadmFlags gives a member the flags of kubeadm's manifest, other than its addresses and certificates.
 func (d *Daemon) UseKubeadmFlags() error {

@@ -4,23 +4,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"testing"
 )
 
 // olderVersions has the release that each module in tests/tools/older builds. 3.5.16 does not record promotions in its
 // database.
 var olderVersions = map[string]string{"3.5": "3.5.16", "3.6": "3.6.5"}
 
-// NeedOlder returns the programs of etcd 3.4, 3.5 or 3.6 to a test, as NeedOracle does those of the reference.
+// Older returns the programs of etcd 3.4, 3.5 or 3.6.
 //
 // 3.5 and 3.6 are built into the user's cache directory on first use, and have no etcdctl. 3.4 has no etcdutl, and
 // comes from Debian's packages, which .ci/run unpacks into that directory.
-func NeedOlder(t testing.TB, release string) Tools {
-	t.Helper()
-	return need(t, "etcd "+release, func() (Tools, error) { return older(release) })
-}
-
-func older(release string) (Tools, error) {
+func Older(release string) (Tools, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return Tools{}, fmt.Errorf("find a directory for etcd %s: %w", release, err)

@@ -1,8 +1,6 @@
 // Package process builds and runs daemons for measurements and end-to-end tests: Sluice from this tree,
 // and the reference (etcd, etcdctl, etcdutl 3.7.4) from the module in bench/oracle. Every process listens
 // on loopback only and is killed when its owner ends.
-//
-// In the default form of Sluice's own tests, the Need functions that provide a program skip the test.
 package process
 
 import (
@@ -15,7 +13,6 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"testing"
 )
 
 // Tools are the paths of the reference's programs.
@@ -57,7 +54,7 @@ func CleanUp() {
 // Root returns the top folder of this module's source.
 func Root() string {
 	_, file, _, _ := runtime.Caller(0)
-	if !filepath.IsAbs(file) && testing.Testing() { // built with -trimpath; a test runs in its package's directory
+	if !filepath.IsAbs(file) { // built with -trimpath; a test runs in its package's directory
 		for dir, _ := os.Getwd(); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 			if _, err := os.Stat(filepath.Join(dir, "bench", "process")); err == nil {
 				return dir

@@ -6,15 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"testing"
 )
 
-// NeedConfigParser returns the program bench/oracle/parseconfig, which runs etcd's configuration parser. Like
-// NeedOracle, it skips the test if its modules cannot be downloaded.
-func NeedConfigParser(t testing.TB) string {
-	t.Helper()
-	return need(t, "etcd's configuration parser", configParser)
-}
+// ConfigParser returns the program bench/oracle/parseconfig, which runs etcd's configuration parser.
+func ConfigParser() (string, error) { return configParser() }
 
 var configParser = sync.OnceValues(func() (string, error) {
 	source, err := os.ReadFile(filepath.Join(Root(), "bench", "oracle", "parseconfig", "main.go"))

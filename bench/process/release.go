@@ -6,67 +6,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
-	"testing"
 
-	published "sluice/internal/releases"
+	"sluice/internal/releases"
 )
 
-// release is a published version of Sluice, which this tree must be able to replace.
-type release struct {
-	name    string // the abbreviated commit
-	program func() (string, error)
-}
-
-// releases are in order of publication.
-var releases = func() (all []release) {
-	for _, r := range published.All() {
-		all = append(all, newRelease(r.Commit, r.Variable))
-	}
-	return all
-}()
-
-// newRelease describes a commit. If the environment variable env is set, it names a program to use instead.
-func newRelease(commit, env string) release {
-	return release{commit[:7], sync.OnceValues(func() (string, error) { return buildRelease(commit, env) })}
-}
-
-func (r release) need(t testing.TB) string {
-	t.Helper()
-	return need(t, "release "+r.name, r.program)
-}
-
-// NeedRelease returns the daemon of the first release, built from git history into the user's cache directory on
-// first use. The environment variable SLUICE_RELEASE names a program to use instead. Without the history, the test is
-// skipped, or fails if the variable CI is set.
-func NeedRelease(t testing.TB) string {
-	t.Helper()
-	return releases[0].need(t)
-}
-
-// NeedLatestRelease is like NeedRelease for the latest release. Its variable is SLUICE_LATEST_RELEASE.
-func NeedLatestRelease(t testing.TB) string {
-	t.Helper()
-	return releases[len(releases)-1].need(t)
-}
-
-// NeedReleases is like NeedRelease for all releases, oldest first. Package internal/releases lists their variables.
-func NeedReleases(t testing.TB) (programs []string) {
-	t.Helper()
-	for _, r := range releases {
-		programs = append(programs, r.need(t))
-	}
-	return programs
-}
-
-// ForEachRelease runs test as a subtest with the daemon of each release.
-func ForEachRelease(t *testing.T, test func(t *testing.T, program string)) {
-	for _, r := range releases {
-		t.Run(r.name, func(t *testing.T) { test(t, r.need(t)) })
-	}
-}
-
-func buildRelease(commit, env string) (string, error) {
+// Release returns the daemon of a release, built from git history into the user's cache directory on first use. The
+// release's environment variable names a program to use instead.
+func Release(r releases.Release) (string, error) {
+	commit, env := r.Commit, r.Variable
 	if program := os.Getenv(env); program != "" {
 		return program, nil
 	}

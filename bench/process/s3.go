@@ -6,11 +6,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"testing"
 	"time"
 
 	"sluice/internal/ports"
-	"sluice/internal/testkit/external"
 )
 
 // The bucket and the credentials of every S3 server that StartS3 runs.
@@ -50,22 +48,6 @@ type S3 struct {
 
 	address string
 	daemon  *Daemon
-}
-
-// NeedS3 starts an S3 server that is killed when the test ends.
-func NeedS3(t testing.TB) *S3 {
-	t.Helper()
-	external.Need(t)
-	program, err := Rclone()
-	if err != nil {
-		SkipMissing(t, err)
-	}
-	s, err := StartS3(t.Context(), program, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Kill)
-	return s
 }
 
 // StartS3 runs rclone with an empty bucket below dir, and returns when it listens. The caller kills it.

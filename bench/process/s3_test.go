@@ -1,14 +1,16 @@
-package process
+package process_test
 
 import (
 	"io"
 	"net/http"
 	"strings"
 	"testing"
+
+	"sluice/bench/process"
 )
 
 func TestS3RestartsAtItsAddressAndRequiresASignature(t *testing.T) {
-	s := NeedS3(t)
+	s := process.NeedS3(t)
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	s.Kill()
 	if _, err := client.Get(s.Endpoint); err == nil {
@@ -17,7 +19,7 @@ func TestS3RestartsAtItsAddressAndRequiresASignature(t *testing.T) {
 	if err := s.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	resp, err := client.Get(s.Endpoint + "/" + S3Bucket)
+	resp, err := client.Get(s.Endpoint + "/" + process.S3Bucket)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package process
+package process_test
 
 import (
 	"errors"
@@ -6,18 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"sluice/bench/process"
 	"sluice/internal/testkit/external"
 )
 
 func TestControlledSyncsAreDelayedAcrossRestarts(t *testing.T) {
 	external.Need(t)
-	d := &Daemon{Under: []string{"sh", "-c", "exec sync " + os.Args[0]}}
+	d := &process.Daemon{Under: []string{"sh", "-c", "exec sync " + os.Args[0]}}
 	setDelay := d.ControlSyncs()
 	for _, delay := range []time.Duration{0, 200 * time.Millisecond} {
 		setDelay(delay)
 		start := time.Now()
-		if err := d.Spawn(); errors.Is(err, ErrCannotDelay) {
-			SkipMissing(t, err)
+		if err := d.Spawn(); errors.Is(err, process.ErrCannotDelay) {
+			process.SkipMissing(t, err)
 		} else if err != nil {
 			t.Fatal(err)
 		}

@@ -29,7 +29,7 @@ func (m *Member) beginCluster(ctx context.Context) error {
 	}
 	m.cluster = c.Cluster
 	if m.secure {
-		if err := RequireCertificates(m.cluster, filepath.Join(c.Dir, "certificates")); err != nil {
+		if err := process.RequireCertificates(m.cluster, filepath.Join(c.Dir, "certificates")); err != nil {
 			return err
 		}
 	}

@@ -71,7 +71,7 @@ func Start(ctx context.Context, p Program, dir string, g Group) (*Member, error)
 	var config *tls.Config
 	if s != Plain {
 		var more []string
-		if config, more, err = certify(filepath.Join(dir, "certificates"), s); err != nil {
+		if config, more, err = process.Certify(filepath.Join(dir, "certificates"), s == MutualTLS); err != nil {
 			return nil, err
 		}
 		flags = append(append([]string{}, flags...), more...)
@@ -171,7 +171,7 @@ func (m *Member) Gone() (gone bool, log string) {
 }
 
 // Profile has the profiler watch all processes of the member until the returned function is called.
-func (m *Member) Profile(ctx context.Context, p *Profiler) (end func() error) {
+func (m *Member) Profile(ctx context.Context, p *process.Profiler) (end func() error) {
 	return p.Begin(ctx, m.daemons()...)
 }
 

@@ -14,24 +14,23 @@ import (
 	"sluice/internal/testkit"
 )
 
-// replacements maps the functions of bench/process that bypass the kit to those that tests use instead.
-var replacements = map[string]string{
-	"New": "Member", "NewCluster": "Describe", "Sluice": "Sluice", "NeedSluice": "Sluice",
-}
+// replacements maps the functions of bench/process and need that bypass the kit to those that tests use instead.
+var replacements = map[string]string{"New": "Member", "NewCluster": "Describe", "Sluice": "Sluice"}
 
 // bypasses returns the uses of those functions in a file, under whatever name it imports their package.
 func bypasses(file *ast.File) (uses []*ast.Ident) {
-	i := slices.IndexFunc(file.Imports, func(s *ast.ImportSpec) bool { return s.Path.Value == `"sluice/bench/process"` })
-	if i < 0 {
-		return nil
-	}
-	name := "process"
-	if alias := file.Imports[i].Name; alias != nil {
-		name = alias.Name
+	packages := map[string]string{`"sluice/bench/process"`: "process", `"sluice/internal/testkit/need"`: "need"}
+	var names []string
+	for _, spec := range file.Imports {
+		name := packages[spec.Path.Value]
+		if name != "" && spec.Name != nil {
+			name = spec.Name.Name
+		}
+		names = append(names, name)
 	}
 	for node := range ast.Preorder(file) {
 		if use, ok := node.(*ast.SelectorExpr); ok && replacements[use.Sel.Name] != "" {
-			if pkg, ok := use.X.(*ast.Ident); ok && pkg.Name == name {
+			if pkg, ok := use.X.(*ast.Ident); ok && slices.Contains(names, pkg.Name) {
 				uses = append(uses, use.Sel)
 			}
 		}
@@ -67,7 +66,7 @@ func TestTestsGetMembersFromTheKit(t *testing.T) {
 }
 
 func TestABypassIsFoundUnderAnAlias(t *testing.T) {
-	const source = `package p; import ref "sluice/bench/process"; var _, _, _ = ref.NewCluster, ref.NewCA, errors.New`
+	const source = `package p; import ref "sluice/bench/process"; var _, _, _ = ref.NewCluster, ref.Root, errors.New`
 	file, err := parser.ParseFile(token.NewFileSet(), "", source, 0)
 	testkit.Check(t, err)
 	if uses := bypasses(file); len(uses) != 1 || uses[0].Name != "NewCluster" {

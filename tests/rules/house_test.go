@@ -85,9 +85,6 @@ func TestImportsPointOneWay(t *testing.T) {
 			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
 			}
-			if from == processRoom && to == testkitRoom+"/external" {
-				continue // its Need functions skip in the default form
-			}
 			if from == "bench/internal/trial" && (to == testkitRoom+"/traces" || to == testkitRoom+"/trials") {
 				continue // it scores the critical path and records trials, and is not shipped
 			}
@@ -229,14 +226,14 @@ func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
 // A bare skip would let a test drop out of CI unnoticed.
 func TestOnlyTheHelpersSkipTests(t *testing.T) {
 	sources(t, func(path string, fset *token.FileSet, file *ast.File) {
-		if path == "runtime/longtest/longtest.go" || path == processRoom+"/need.go" {
+		if path == "runtime/longtest/longtest.go" || path == testkitRoom+"/need/need.go" {
 			return
 		}
 		for node := range ast.Preorder(file) {
 			s, ok := node.(*ast.SelectorExpr)
 			if ok && slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, s.Sel.Name) &&
 				types.ExprString(s.X) != "zap" {
-				t.Errorf("%s: use process.SkipMissing, which fails in CI, longtest.Only or optional.Tests",
+				t.Errorf("%s: use need.SkipMissing, which fails in CI, longtest.Only or optional.Tests",
 					fset.Position(s.Pos()))
 			}
 		}

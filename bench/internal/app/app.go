@@ -16,13 +16,10 @@ import (
 
 	"google.golang.org/grpc/grpclog"
 
-	"sluice/bench/internal/compare"
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/local"
 	"sluice/bench/internal/measure"
-	"sluice/bench/internal/scale"
-	"sluice/bench/internal/shapes"
 	"sluice/bench/internal/term"
 )
 
@@ -37,10 +34,9 @@ func Bench(ctx context.Context, h host.Host, args []string) error {
 	if args[0] == "help" || args[0] == "h" {
 		return measure.Stages(ctx, h, []string{"-h"})
 	}
-	commands := map[string]Command{
-		"stages": measure.Stages, "sweep": measure.Sweep, "local": local.Run,
-		"compare": compare.Run, "interference": compare.Interference, "check": compare.Check,
-		"scale": scale.Run, "shapes": shapes.Run,
+	commands := map[string]Command{"stages": measure.Stages, "sweep": measure.Sweep, "local": local.Run}
+	for _, c := range h.Commands {
+		commands[c.Name] = c.Run
 	}
 	if command, ok := commands[args[0]]; ok {
 		return command(ctx, h, args[1:])

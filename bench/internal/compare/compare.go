@@ -33,7 +33,7 @@ type comparison struct {
 	out          *term.Writer
 	progress     *term.Progress
 	results      Results
-	profiler     workload.Profiler // of Sluice
+	profiler     process.Profiler // of Sluice
 }
 
 // Run is the compare command.

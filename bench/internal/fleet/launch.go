@@ -15,7 +15,7 @@ import (
 
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/members"
-	"sluice/bench/workload"
+	"sluice/bench/process"
 )
 
 const (
@@ -111,7 +111,7 @@ func (r *Runner) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(r.place(c), workload.RequireCertificates(c.Cluster, filepath.Join(c.Dir, "tls")))
+	err = errors.Join(r.place(c), process.RequireCertificates(c.Cluster, filepath.Join(c.Dir, "tls")))
 	if err != nil {
 		return errors.Join(err, c.Stop())
 	}

@@ -2,6 +2,7 @@
 package host
 
 import (
+	"context"
 	"io"
 	"os"
 	"os/exec"
@@ -17,6 +18,14 @@ type Host struct {
 	Program func() (string, error)
 	// Getenv reads the environment as it was before the ETCD_ and ETCDCTL_ variables were removed.
 	Getenv func(name string) string
+	// Commands are those that the program adds to stages, sweep and local.
+	Commands []Command
+}
+
+// Command is a subcommand of the benchmark.
+type Command struct {
+	Name, Summary string
+	Run           func(ctx context.Context, h Host, args []string) error
 }
 
 // Typed returns the word that runs program in any directory: its name if that finds it on the path, else its path.

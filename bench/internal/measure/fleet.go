@@ -16,7 +16,6 @@ import (
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
-	"sluice/bench/workload"
 	"sluice/runtime/settings"
 )
 
@@ -182,7 +181,7 @@ func (o *stageOptions) measureFleet(ctx context.Context, w *term.Writer) (*fleet
 	}
 	if o.profile != "" {
 		o.fleet.Profile = func(first *process.Daemon) func() error {
-			var p workload.Profiler
+			var p process.Profiler
 			end := p.Begin(ctx, first)
 			return func() error {
 				if err := end(); err != nil {

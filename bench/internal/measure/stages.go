@@ -16,7 +16,7 @@ import (
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
-	"sluice/bench/workload"
+	"sluice/bench/process"
 	"sluice/internal/help"
 )
 
@@ -34,11 +34,6 @@ var commands = []help.Command{
 	{Name: "stages", Summary: "the default: measure each stage"},
 	{Name: "sweep", Summary: "measure several values of one or two settings"},
 	{Name: "local", Summary: "run a cluster on this machine"},
-	{Name: "compare", Summary: "compare Sluice with etcd (builds etcd)"},
-	{Name: "interference", Summary: "measure short requests during long operations (builds etcd)"},
-	{Name: "check", Summary: "run etcdctl check perf and check datascale (builds etcd)"},
-	{Name: "shapes", Summary: "look for unusual loads that cost more than on etcd (builds etcd)"},
-	{Name: "scale", Summary: "measure a store of millions of keys (builds etcd)"},
 }
 
 const (
@@ -71,7 +66,10 @@ func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
 func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	o := &stageOptions{options: options{Host: h}}
 	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
-	f.Commands = commands
+	f.Commands = slices.Clone(commands)
+	for _, c := range h.Commands {
+		f.Commands = append(f.Commands, help.Command{Name: c.Name, Summary: c.Summary})
+	}
 	finish := o.register(f, "all")
 	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file`")
 	f.Float64Var(&o.spec.Rate, "rate", 0, "send this `number` of operations per second, by default for 30 seconds. "+
@@ -149,7 +147,7 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 
 func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err error) {
 	if o.profile != "" {
-		var p workload.Profiler
+		var p process.Profiler
 		end := p.Begin(ctx, t.daemons[0])
 		defer func() {
 			if err = cmp.Or(err, end()); err == nil {

@@ -79,16 +79,14 @@ func reference(c manual.Command) string {
 	return b.String()
 }
 
-// subcommands lists c's subcommands, except those for developers, which need Sluice's source to build etcd.
+// subcommands lists c's subcommands.
 func subcommands(b *strings.Builder, c manual.Command) {
 	name := c.Commands[0].Name
 	if len(c.Commands) > 1 {
 		name = "COMMAND"
 		b.WriteString("\n|Command|Purpose|\n|---|---|\n")
 		for _, sub := range c.Commands {
-			if !strings.HasSuffix(sub.Summary, "(builds etcd)") {
-				fmt.Fprintf(b, "|`%s`|%s|\n", sub.Name, markdown(sub.Summary))
-			}
+			fmt.Fprintf(b, "|`%s`|%s|\n", sub.Name, markdown(sub.Summary))
 		}
 	}
 	fmt.Fprintf(b, "\n`sluice %s %s --help` describes the flags.\n", c.Name, name)

@@ -1,4 +1,5 @@
-package process
+// Package pki makes certificates and revocation lists for tests.
+package pki
 
 import (
 	"crypto/ecdsa"

@@ -1,4 +1,4 @@
-package workload
+package process
 
 import (
 	"crypto/ecdsa"
@@ -16,13 +16,11 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"sluice/bench/process"
 )
 
-// certify makes an authority and a certificate of 127.0.0.1 signed by it, in dir, and returns how clients
-// connect and which flags the daemon needs.
-func certify(dir string, s Security) (*tls.Config, []string, error) {
+// Certify writes a CA and a certificate for 127.0.0.1 to dir, and returns the clients' configuration and the daemon's
+// flags. With mutual, the daemon requires client certificates.
+func Certify(dir string, mutual bool) (*tls.Config, []string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("make certificates: %w", err)
 	}
@@ -42,7 +40,7 @@ func certify(dir string, s Security) (*tls.Config, []string, error) {
 	roots.AddCert(ca)
 	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}
 	flags := []string{"--cert-file=" + own + ".pem", "--key-file=" + own + ".key"}
-	if s == MutualTLS {
+	if mutual {
 		config.Certificates = []tls.Certificate{pair}
 		flags = append(flags, "--client-cert-auth", "--trusted-ca-file="+filepath.Join(dir, "ca.pem"))
 	}
@@ -51,8 +49,8 @@ func certify(dir string, s Security) (*tls.Config, []string, error) {
 
 // RequireCertificates turns on mutual TLS on the client and peer ports. Call it before the cluster starts. It writes
 // ca.pem, member.pem and member.key to dir, which clients may use too.
-func RequireCertificates(c *process.Cluster, dir string) error {
-	config, flags, err := certify(dir, MutualTLS)
+func RequireCertificates(c *Cluster, dir string) error {
+	config, flags, err := Certify(dir, true)
 	if err != nil {
 		return err
 	}

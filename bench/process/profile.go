@@ -1,4 +1,4 @@
-package workload
+package process
 
 import (
 	"context"
@@ -8,8 +8,6 @@ import (
 
 	"github.com/google/pprof/profile"
 	"golang.org/x/sync/errgroup"
-
-	"sluice/bench/process"
 )
 
 // Profiler gathers CPU profiles of daemons that run with --enable-pprof, of any number of runs. Its zero value
@@ -19,7 +17,7 @@ type Profiler struct {
 }
 
 // Begin profiles the daemons until the returned function is called, in steps of a second.
-func (p *Profiler) Begin(ctx context.Context, daemons ...*process.Daemon) (end func() error) {
+func (p *Profiler) Begin(ctx context.Context, daemons ...*Daemon) (end func() error) {
 	ended := make(chan struct{})
 	var all errgroup.Group
 	parts := make([]*profile.Profile, len(daemons))
@@ -70,7 +68,7 @@ func merge(parts ...*profile.Profile) (*profile.Profile, error) {
 	return whole, nil
 }
 
-func profileSecond(ctx context.Context, d *process.Daemon) (*profile.Profile, error) {
+func profileSecond(ctx context.Context, d *Daemon) (*profile.Profile, error) {
 	page, err := d.Page(ctx, "/debug/pprof/profile?seconds=1")
 	if err != nil {
 		return nil, fmt.Errorf("profile: %w", err)
