@@ -1,6 +1,7 @@
 package keyfile
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -98,23 +99,32 @@ func ReadKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 	return KeyPair(certFile, keyFile)
 }
 
-// RevocationLists returns the lists of a file, each in DER or PEM. A damaged list makes the whole file unusable,
-// because skipping it would admit revoked certificates.
+// RevocationLists returns the lists of a file: any number in DER, and then any number in PEM. A part that may be a
+// damaged list makes the whole file unusable, because skipping it would admit revoked certificates.
 func (f File) RevocationLists() (lists []*x509.RevocationList, err error) {
 	const want = "not a revocation list of version 2 in PEM or DER format"
+	rest := f.Data
+	for {
+		der := bytes.TrimLeft(rest, " \t\r\n")
+		list, err := x509.ParseRevocationList(der)
+		if err != nil {
+			break
+		}
+		lists, rest = append(lists, list), der[len(list.Raw):]
+	}
 	var s skips
-	for _, p := range scan(f.Data) {
-		switch isList := p.kind() == revocationList || p.label == labelDER; {
-		case isList && p.der == nil:
-			return nil, fmt.Errorf("%s, line %d: a revocation list is truncated or damaged", f.Name, p.line)
-		case isList:
+	for _, p := range decode(rest) {
+		switch {
+		case p.fault != "" && (p.kind() == revocationList || p.kind() == unknown):
+			return nil, fmt.Errorf("%s, line %d: %s: %s", f.Name, p.line, want, p.fault)
+		case p.fault != "":
+			s.add(f, p, p.fault)
+		case p.kind() == revocationList:
 			list, err := x509.ParseRevocationList(p.der)
 			if err != nil {
 				return nil, fmt.Errorf("%s, line %d: %s: %w", f.Name, p.line, want, err)
 			}
 			lists = append(lists, list)
-		case p.fault != "":
-			s.add(f, p, p.fault)
 		case p.kind() == unknown:
 			s.add(f, p, unsupported(p))
 		}

@@ -103,12 +103,10 @@ func (p part) kind() kind {
 // blocks returns the intact PEM blocks of the given kinds. It adds to s each part that is damaged, or is neither wanted
 // nor of a known kind. usable, if not nil, says whether a block with an unknown label is wanted.
 func (f File) blocks(s *skips, usable func(der []byte) bool, kinds ...kind) (found []part) {
-	for _, p := range scan(f.Data) {
+	for _, p := range decode(f.Data) {
 		switch {
 		case p.fault != "":
 			s.add(f, p, p.fault)
-		case p.label == labelDER:
-			s.add(f, p, faultBinary+"; convert DER with openssl")
 		case slices.Contains(kinds, p.kind()), p.kind() == unknown && usable != nil && usable(p.der):
 			found = append(found, p)
 		case p.kind() == unknown:

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/pem"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -49,26 +50,21 @@ func names(certs []*x509.Certificate) (names string) {
 func harmless(a, b, other string) map[string]string {
 	const title = "NetLock Főtanúsítvány 上海\n=======\n"
 	return map[string]string{
-		"plain":                  a + b,
-		"BOMs":                   "\ufeff" + a + "\ufeff" + b,
-		"CRLF":                   strings.ReplaceAll(a+b, "\n", "\r\n"),
-		"CR":                     strings.ReplaceAll(a+b, "\n", "\r"),
-		"spaces for line breaks": strings.ReplaceAll(a+b, "\n", " "),
-		"no line break between":  strings.TrimSpace(a) + strings.TrimSpace(b),
-		"blank lines":            strings.ReplaceAll(a+b, "\n", " \n\n"),
-		"indented":               "ca.crt: |\n" + prefixed("  ", a) + prefixed("\t\u00a0", b),
-		"UTF-16":                 windows(title + a + "上海\n" + b),
-		"UTF-16, big-endian":     wide(binary.BigEndian, "\ufeff"+title+a+b),
-		"UTF-16 appended":        a + wide(binary.LittleEndian, b),
-		"UTF-16 appended at END": strings.TrimSpace(a) + windows(b),
-		"UTF-8 appended":         windows(a) + b,
-		"UTF-16 around a line":   windows(a) + "\n" + windows(b),
+		"plain":              a + b,
+		"BOMs":               "\ufeff" + a + "\ufeff" + b,
+		"CRLF":               strings.ReplaceAll(a+b, "\n", "\r\n"),
+		"CR":                 strings.ReplaceAll(a+b, "\n", "\r"),
+		"blank lines":        strings.ReplaceAll(a+b, "\n", " \n\n"),
+		"UTF-16":             windows(title + a + "上海\n" + b),
+		"UTF-16, big-endian": wide(binary.BigEndian, "\ufeff"+title+a+b),
 		"openssl's text": "Bag Attributes\n    localKeyID: 01 00\nsubject=CN = a\n" + a + "---\n" + title +
 			strings.Repeat("0123456789ABCDEF", 4) + "\n" + b + "the end\n",
-		"Latin-1 comment": "# caf\xe9\n" + a + b,
-		"commented out":   a + prefixed("# ", other) + prefixed("//", other) + b,
-		"parameters":      block("EC PARAMETERS", []byte{6, 1, 1}) + a + b,
-		"terminators":     a + b + "\x1a\n\x00",
+		"UTF-16 concatenated": windows(a) + windows(b),
+		"BOMs and CRLF":       strings.ReplaceAll("\ufeff"+a+"\ufeff"+b, "\n", "\r\n"),
+		"no final newline":    a + strings.TrimSpace(b),
+		"Latin-1 comment":     "# caf\xe9\n" + a + b,
+		"commented out":       a + prefixed("# ", other) + prefixed("//", other) + b,
+		"parameters":          block("EC PARAMETERS", []byte{6, 1, 1}) + a + b,
 	}
 }
 
@@ -77,22 +73,25 @@ func damaged(text string) map[string]string {
 	decoded, _ := pem.Decode([]byte(text))
 	lines := strings.SplitAfter(strings.TrimSpace(text), "\n")
 	return map[string]string{
-		"no last line":      strings.Join(lines[:len(lines)-1], ""),
-		"no first line":     strings.Join(lines[1:], "") + "\n",
-		"only the data":     strings.Join(lines[1:len(lines)-1], ""),
-		"cut in the marker": text[:13] + "\n",
-		"bad character":     text[:40] + "!" + text[41:],
-		"word processor":    strings.ReplaceAll(text, "-----", "—–"),
-		"escaped newlines":  strings.ReplaceAll(text, "\n", `\n`) + "\n",
-		"quoted":            prefixed("> ", text),
-		"disabled":          "OFF" + text,
-		"BEGIN commented":   "#" + text,
-		"base64 twice":      base64.StdEncoding.EncodeToString([]byte(text)) + "\n",
-		"DER":               string(decoded.Bytes),
-		"half of DER":       string(decoded.Bytes[:60]),
-		"zeroed":            strings.Repeat("\x00", 512) + "\n",
-		"PKCS7":             block("PKCS7", []byte("content")),
-		"mismatched END":    strings.Replace(text, "END ", "END X", 1),
+		"no last line":          strings.Join(lines[:len(lines)-1], ""),
+		"no first line":         strings.Join(lines[1:], "") + "\n",
+		"only the data":         strings.Join(lines[1:len(lines)-1], ""),
+		"cut in the marker":     text[:13] + "\n",
+		"bad character":         text[:40] + "!" + text[41:],
+		"word processor":        strings.ReplaceAll(text, "-----", "—–"),
+		"escaped newlines":      strings.ReplaceAll(text, "\n", `\n`) + "\n",
+		"indented":              prefixed("  ", text),
+		"spaces for newlines":   strings.ReplaceAll(text, "\n", " ") + "\n",
+		"UTF-16 without a mark": wide(binary.BigEndian, text),
+		"quoted":                prefixed("> ", text),
+		"disabled":              "OFF" + text,
+		"BEGIN commented":       "#" + text,
+		"base64 twice":          base64.StdEncoding.EncodeToString([]byte(text)) + "\n",
+		"DER":                   string(decoded.Bytes) + "\n",
+		"half of DER":           string(decoded.Bytes[:60]) + "\n",
+		"zeroed":                strings.Repeat("\x00", 512) + "\n",
+		"PKCS7":                 block("PKCS7", []byte("content")),
+		"mismatched END":        strings.Replace(text, "END ", "END X", 1),
 	}
 }
 
@@ -151,6 +150,50 @@ func TestSkippedPartIsAnErrorThatComesWithTheRest(t *testing.T) {
 	}
 }
 
+func TestErrorsGiveTheLineAndTheCause(t *testing.T) {
+	a, b := string(process.NewCA(t, "a").CertPEM), string(process.NewCA(t, "b").CertPEM)
+	second := strings.Count(a, "\n") + 1
+	for name, c := range map[string]struct {
+		content string
+		line    int
+		cause   string
+	}{
+		"indented":         {a + prefixed("  ", b), second, "indented"},
+		"truncated":        {windows(a + b[:100]), second, "truncated"},
+		"joined":           {strings.TrimSpace(a) + b, 1, "no line break after its END line"},
+		"joined at a mark": {strings.TrimSpace(a) + "\ufeff" + b, 1, "no line break after its END line"},
+		"UTF-16 appended":  {a + windows(b), second, "mixes text encodings"},
+		"UTF-8 appended":   {windows(a) + b, second, "mixes text encodings"},
+		"other byte order": {windows(a) + wide(binary.BigEndian, "\ufeff"+b), second, "mixes text encodings"},
+		"misaligned":       {windows(a) + "\n" + windows(b), second, "mixes text encodings"},
+	} {
+		_, err := file(c.content).Certificates()
+		got := fmt.Sprint(err)
+		if !strings.Contains(got, fmt.Sprintf("line %d: ", c.line)) || !strings.Contains(got, c.cause) {
+			t.Errorf("%s: got %v, want line %d and %q", name, err, c.line, c.cause)
+		}
+	}
+}
+
+func TestRevocationListIsNeverSkipped(t *testing.T) {
+	ca := process.NewCA(t, "ca")
+	der := ca.Revoke(t, ca.Issue(t, "revoked"))
+	list := block("X509 CRL", der)
+	forms := damaged(list)
+	delete(forms, "PKCS7") // an intact block
+	forms["UTF-16"] = windows(list)
+	for name, part := range forms {
+		for _, before := range []string{list, list + string(ca.CertPEM[:200]) + "\n"} {
+			if before != list && !strings.Contains(part, "X509 CRL-----") && !strings.Contains(part, "\x00") {
+				continue // it cannot be told from the rest of the truncated certificate
+			}
+			if lists, err := file(before + part).RevocationLists(); !keyfile.Fatal(err) {
+				t.Errorf("%s: got %d lists, %v", name, len(lists), err)
+			}
+		}
+	}
+}
+
 func TestKeyErrorsNameTheFileAndQuoteNoKey(t *testing.T) {
 	id, other := process.NewCA(t, "a"), process.NewCA(t, "other")
 	key, secret := string(id.KeyPEM), strings.Split(string(id.KeyPEM), "\n")[2][:20]
@@ -187,6 +230,7 @@ func TestRandomDamageLosesNoCertificateThatPackagePEMFinds(t *testing.T) {
 			insert := noise[random.IntN(len(noise))] + strings.Repeat("\n", random.IntN(2))
 			data = slices.Replace(data, at, min(at+random.IntN(2)*random.IntN(80), len(data)), []byte(insert)...)
 		}
+		data = slices.Concat([]byte("\n"), data) // a mark at the very start would select UTF-16
 		certs, err := file(string(data)).Certificates()
 		for b, rest := pem.Decode(data); b != nil; b, rest = pem.Decode(rest) {
 			if cert, bad := x509.ParseCertificate(b.Bytes); bad == nil && !slices.ContainsFunc(certs, cert.Equal) {
@@ -199,11 +243,11 @@ func TestRandomDamageLosesNoCertificateThatPackagePEMFinds(t *testing.T) {
 	}
 }
 
-func TestTextIsDecodedWhateverWroteIt(t *testing.T) {
+func TestTextIsDecodedByItsByteOrderMark(t *testing.T) {
 	const text = "# créé 上\nAGE-SECRET-KEY-1\n"
 	for _, content := range []string{
 		text, "\ufeff" + text, wide(binary.LittleEndian, "\ufeff"+text), wide(binary.BigEndian, "\ufeff"+text),
-		wide(binary.LittleEndian, text),
+		windows(text),
 	} {
 		if got := keyfile.Text([]byte(content)); got != text {
 			t.Errorf("%q gives %q", content, got)

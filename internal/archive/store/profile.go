@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"unicode"
 
 	"gopkg.in/ini.v1"
 
@@ -29,7 +28,7 @@ func variable(name string) setting { return given(os.Getenv(name), name) }
 
 // trim removes what editors, Kubernetes Secrets and environment files leave around a value.
 func trim(value string) string {
-	value = strings.TrimFunc(value, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
+	value = strings.TrimSpace(keyfile.Text([]byte(value)))
 	if last := len(value) - 1; last > 0 && value[0] == value[last] && (value[0] == '"' || value[0] == '\'') {
 		return strings.TrimSpace(value[1:last])
 	}

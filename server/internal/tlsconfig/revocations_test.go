@@ -39,15 +39,12 @@ func TestRevocationListsAreInForceAsPeopleSaveThem(t *testing.T) {
 		"two in DER":          string(unrelated) + string(der),
 		"DER, newline, DER":   string(unrelated) + "\n" + string(der),
 		"DER, then PEM":       string(der) + first,
-		"PEM, then DER":       first + string(der),
 		"PEM":                 list,
 		"two issuers":         first + list,
 		"new and old":         list + pemList(ca.Revoke(t)),
-		"no newline between":  strings.TrimSpace(first) + strings.TrimSpace(list),
 		"BOM and CRLF":        strings.ReplaceAll("\ufeff"+first+"\ufeff"+list, "\n", "\r\n"),
 		"UTF-16":              "\xff\xfe" + strings.Join(strings.Split(list, ""), "\x00") + "\x00",
 		"leading text":        "Certificate Revocation List (CRL):\n        Version 2 (0x1)\n" + list + "the end",
-		"indented":            "  " + strings.ReplaceAll(list, "\n", "\n  "),
 		"after a certificate": string(ca.CertPEM) + list,
 	} {
 		if admits := admitsWith(t, ca, content); !admits(good.Leaf) || admits(revoked.Leaf) {
@@ -61,6 +58,9 @@ func TestRevocationListsAreInForceAsPeopleSaveThem(t *testing.T) {
 		"second PEM lacks head": first + list[10:],
 		"second PEM lacks data": first + pemList(der[:len(der)/2]),
 		"second PEM is no list": first + pemList([]byte("text")),
+		"PEM, then DER":         first + string(der),
+		"no newline between":    strings.TrimSpace(first) + list,
+		"second PEM indented":   first + "  " + strings.ReplaceAll(list, "\n", "\n  "),
 		"second DER truncated":  string(unrelated) + string(der[:len(der)/2]),
 	} {
 		if admitsWith(t, ca, content)(good.Leaf) {

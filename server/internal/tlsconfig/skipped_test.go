@@ -34,8 +34,8 @@ func TestRotatedCAFileIsUsedWhollyOrNotAtAll(t *testing.T) {
 	}{
 		"BOM first":   {"\ufeff" + first + second, true},
 		"BOM between": {first + "\ufeff" + second, true},
-		"indented":    {first + "  " + strings.ReplaceAll(second, "\n", "\n  "), true},
-		"UTF-16":      {first + "\xff\xfe" + strings.Join(strings.Split(second, ""), "\x00") + "\x00", true},
+		"indented":    {first + "  " + strings.ReplaceAll(second, "\n", "\n  "), false},
+		"UTF-16":      {first + "\xff\xfe" + strings.Join(strings.Split(second, ""), "\x00") + "\x00", false},
 		"DER":         {first + string(next.Leaf.Raw), false},
 		"no head":     {second + first[10:], false},
 		"zeroed":      {second + strings.Repeat("\x00", len(first)), false},

@@ -10,6 +10,7 @@ import (
 
 	"sluice/internal/archive/replay"
 	"sluice/internal/durable/smallfile"
+	"sluice/internal/keyfile"
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/cli/restore"
@@ -119,8 +120,7 @@ func founds(c *config.Config) bool {
 func readPassword(c *config.Config) (string, error) {
 	path := c.Text(passwordSetting)
 	content, err := smallfile.Settings.Read(path)
-	password := strings.TrimPrefix(string(content), "\ufeff")
-	password = strings.TrimRight(password, "\r\n")
+	password := strings.TrimRight(keyfile.Text(content), "\n")
 	if c.ExactRootPassword && password != "" {
 		password = string(content)
 	}

@@ -5,7 +5,6 @@
 package savedsettings
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/datadir"
-	"sluice/internal/durable/smallfile"
+	"sluice/internal/keyfile"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 	"sluice/stages/persist/wal"
@@ -154,14 +153,14 @@ func (f *File) path() (path string) {
 }
 
 func (f *File) read() (map[string]string, error) {
-	text, err := smallfile.Data.Read(f.path())
+	text, err := keyfile.ReadText(f.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return map[string]string{}, nil
 	} else if err != nil {
 		return nil, err
 	}
 	var values map[string]json.RawMessage
-	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &values); err != nil || values == nil {
+	if err := json.Unmarshal([]byte(text), &values); err != nil || values == nil {
 		return nil, fmt.Errorf(`%s is not a JSON object such as {"name": "value"}`, f.path())
 	}
 	saved := map[string]string{}
