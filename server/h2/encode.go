@@ -2,6 +2,7 @@ package h2
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -105,11 +106,7 @@ func appendInt(dst []byte, first byte, n uint, v uint64) []byte {
 	if v < most {
 		return append(dst, first|byte(v))
 	}
-	dst = append(dst, first|byte(most))
-	for v -= most; v >= 0x80; v >>= 7 {
-		dst = append(dst, byte(v)|0x80)
-	}
-	return append(dst, byte(v))
+	return binary.AppendUvarint(append(dst, first|byte(most)), v-most)
 }
 
 func appendString(dst []byte, s string) []byte {

@@ -1,6 +1,7 @@
 package expire
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -207,7 +208,7 @@ func (s *script) emit() {
 		case a.ttls != nil:
 			fmt.Fprintln(&s.out, a.ttls)
 		case a.leases != nil:
-			slices.SortFunc(a.leases, func(a, b remaining) int { return compare(a.expiry, b.expiry) })
+			slices.SortFunc(a.leases, func(a, b remaining) int { return cmp.Compare(a.expiry, b.expiry) })
 			for _, l := range a.leases {
 				fmt.Fprintf(&s.out, "%d ", l.id)
 			}

@@ -1,6 +1,7 @@
 package expire
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -183,23 +184,13 @@ func (s *Stage) Leases(ctx context.Context) ([]int64, error) {
 		return nil, err
 	}
 	slices.SortFunc(a.leases, func(a, b remaining) int {
-		if a.expiry != b.expiry {
-			return compare(a.expiry, b.expiry)
-		}
-		return compare(a.id, b.id)
+		return cmp.Or(cmp.Compare(a.expiry, b.expiry), cmp.Compare(a.id, b.id))
 	})
 	ids := make([]int64, len(a.leases))
 	for i, l := range a.leases {
 		ids[i] = l.id
 	}
 	return ids, nil
-}
-
-func compare(a, b int64) int {
-	if a < b {
-		return -1
-	}
-	return 1
 }
 
 // askTraced is ask for a request about a lease, whose timing it records.

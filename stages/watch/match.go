@@ -4,6 +4,7 @@ import (
 	"hash/fnv"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // span is what a watcher watches: one key, or [key, end), or everything from key on.
@@ -137,21 +138,11 @@ func stab[T any](n *node[T], key []byte, to []T) []T {
 func compareSpans(a, b *span) int {
 	switch {
 	case a.key != b.key:
-		return compareStrings(a.key, b.key)
+		return strings.Compare(a.key, b.key)
 	case a.kind != b.kind:
 		return int(a.kind) - int(b.kind)
 	}
-	return compareStrings(a.end, b.end)
-}
-
-func compareStrings(a, b string) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
+	return strings.Compare(a.end, b.end)
 }
 
 func priority(s *span) uint64 {

@@ -129,15 +129,7 @@ func (s *Set) lower(a Alarm) {
 func (a Alarm) message() *pb.AlarmMember { return &pb.AlarmMember{MemberID: a.Member, Alarm: a.Type} }
 
 func compare(a, b Alarm) int {
-	switch {
-	case a.Type != b.Type:
-		return cmp.Compare(a.Type, b.Type)
-	case a.Member < b.Member:
-		return -1
-	case a.Member > b.Member:
-		return 1
-	}
-	return 0
+	return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Member, b.Member))
 }
 
 // encode is etcdserverpb.AlarmMember {1 memberID, 2 alarm}: the key under which the alarm stands.

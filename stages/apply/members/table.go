@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -52,15 +53,7 @@ func (t *Table) Get(id uint64) (Member, bool) {
 }
 
 func (t *Table) find(id uint64) (int, bool) {
-	return slices.BinarySearchFunc(t.list, id, func(m Member, id uint64) int {
-		switch {
-		case m.ID < id:
-			return -1
-		case m.ID > id:
-			return 1
-		}
-		return 0
-	})
+	return slices.BinarySearchFunc(t.list, id, func(m Member, id uint64) int { return cmp.Compare(m.ID, id) })
 }
 
 // Removed says whether id was a member once and may never return.

@@ -1,6 +1,7 @@
 package snap
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -96,7 +97,7 @@ func V2Image(members []Member, removed []uint64, clusterVersion string) ([]byte,
 	img.Stats.GetsFail = 1 // etcd looks for the version before it sets it
 
 	members, removed = slices.Clone(members), slices.Clone(removed)
-	slices.SortFunc(members, func(a, b Member) int { return compareID(a.ID, b.ID) })
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	slices.Sort(removed)
 	for _, m := range members {
 		if err := img.member(cluster, m); err != nil {
@@ -112,16 +113,6 @@ func V2Image(members []Member, removed []uint64, clusterVersion string) ([]byte,
 	}
 	img.finish()
 	return json.Marshal(img)
-}
-
-func compareID(a, b uint64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 func directory(path string, index uint64) *node {
