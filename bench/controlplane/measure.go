@@ -15,7 +15,6 @@ import (
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -113,7 +112,7 @@ func (s store) observe(ctx context.Context, work func() error, profiles string) 
 func (s store) totals(ctx context.Context) (r result, err error) {
 	for _, d := range s.Members {
 		cpu, cpuErr := process.CPUTime(d.PID())
-		memory, memoryErr := procfs.ReadMemory(d.PID())
+		memory, memoryErr := process.ReadMemory(d.PID())
 		metrics, err := d.Scrape(ctx)
 		if err = errors.Join(cpuErr, memoryErr, err); err != nil {
 			return r, probe.Explain(d, err)

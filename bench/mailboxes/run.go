@@ -8,8 +8,8 @@ import (
 
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/scenario"
+	"sluice/bench/process"
 	"sluice/server/tune"
 )
 
@@ -67,7 +67,7 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 		return r, err
 	}
 	for _, d := range c.Members {
-		memory, err := procfs.ReadMemory(d.PID())
+		memory, err := process.ReadMemory(d.PID())
 		if err != nil {
 			return r, probe.Explain(d, err)
 		}

@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
@@ -148,7 +147,7 @@ func (r *trial) phase(name string, work func(context.Context) error) {
 	err := beside(ctx, work, func(ctx context.Context) error {
 		for probe.Sleep(ctx, 5*time.Millisecond) == nil {
 			for i := range r.pids {
-				if m, err := procfs.ReadMemory(int(r.pids[i].Load())); err == nil { // otherwise it is down
+				if m, err := process.ReadMemory(int(r.pids[i].Load())); err == nil { // otherwise it is down
 					peaks[i] = max(peaks[i], m.Anonymous>>20)
 				}
 			}

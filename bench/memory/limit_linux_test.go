@@ -12,7 +12,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
@@ -154,7 +153,7 @@ func TestFollowerCatchesUpUnderTheSmallestLimit(t *testing.T) {
 	check(t, follower.Spawn())
 	check(t, whenReady(ctx, follower, s.read))
 	for _, m := range cluster.Members {
-		memory, err := procfs.ReadMemory(m.PID())
+		memory, err := process.ReadMemory(m.PID())
 		check(t, err)
 		t.Logf("%s: peak resident %d MiB, anonymous now %d MiB", m.Name, memory.Peak>>20, memory.Anonymous>>20)
 	}

@@ -5,14 +5,14 @@ import (
 	"syscall"
 	"time"
 
-	"sluice/bench/internal/procfs"
+	"sluice/bench/process"
 )
 
 // saturatedAbove is the share of the machine's CPU time above which a second counts as saturated.
 const saturatedAbove = 0.9
 
 // describeLoad sums up samples that were taken once a second.
-func describeLoad(samples []procfs.Ticks) string {
+func describeLoad(samples []process.Ticks) string {
 	first, last := samples[0], samples[len(samples)-1]
 	if first.All == last.All {
 		return "the machine's CPU utilisation is unknown"
@@ -45,7 +45,7 @@ func startMeter() (stop func() string) {
 	go func() {
 		ticker := time.NewTicker(time.Second)
 		defer ticker.Stop()
-		for samples := []procfs.Ticks{procfs.ReadTicks()}; ; samples = append(samples, procfs.ReadTicks()) {
+		for samples := []process.Ticks{process.ReadTicks()}; ; samples = append(samples, process.ReadTicks()) {
 			select {
 			case <-ticker.C:
 			case <-stopped:

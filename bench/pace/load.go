@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 	"sluice/bench/stats"
@@ -140,7 +139,7 @@ func readCosts(beds []*bed) (costs []cost, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		memory, err := procfs.ReadMemory(b.Leader.PID())
+		memory, err := process.ReadMemory(b.Leader.PID())
 		if err != nil {
 			return nil, err
 		}
@@ -156,7 +155,7 @@ func readCost(daemons []*process.Daemon) (sum cost, err error) {
 		if err != nil {
 			return sum, err
 		}
-		switches, err := procfs.Timeslices(d.PID())
+		switches, err := process.Timeslices(d.PID())
 		if err != nil {
 			return sum, fmt.Errorf("count context switches: %w", err)
 		}

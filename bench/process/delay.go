@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"sluice/bench/internal/procfs"
 )
 
 // ErrCannotDelay is returned where syncs of the disk cannot be made slower.
@@ -48,7 +46,7 @@ func (d *Daemon) HurryTracer() error {
 	if len(d.Under) == 0 {
 		return nil
 	}
-	pid, err := procfs.Tracer(d.PID())
+	pid, err := tracerOf(d.PID())
 	if err != nil {
 		return fmt.Errorf("find the tracer: %w", err)
 	}
@@ -81,7 +79,7 @@ func (d *Daemon) StallSyncs(ctx context.Context, delay time.Duration) (end func(
 		_ = tracer.Wait()                       // ended by a signal, as it should
 	}
 	for {
-		traced, err := procfs.Traced(d.PID())
+		traced, err := allThreadsTraced(d.PID())
 		if traced {
 			return end, nil
 		}

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/lean"
+	"sluice/bench/process"
 )
 
 // shortKeys is the space of the short calls, far from all that long work reads.
@@ -98,7 +98,7 @@ func (l long) run(ctx context.Context, m *Member, s Settings, p *peaks) (Sample,
 	if err != nil {
 		return nil, err
 	}
-	procfs.ResetPeak(m.daemon.PID())
+	process.ResetPeak(m.daemon.PID())
 	var failures atomic.Int64
 	beside, took, err := l.beside(ctx, m, s, rate, func(error) { failures.Add(1) })
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 
@@ -35,15 +34,15 @@ func (m *Member) measure(ctx context.Context, do func() (Work, error)) (Sample, 
 		return nil, err
 	}
 	for _, d := range m.daemons() {
-		procfs.ResetPeak(d.PID())
+		process.ResetPeak(d.PID())
 	}
 	before, err := readAll(m.daemons())
 	if err != nil {
 		return nil, err
 	}
-	began, machine := time.Now(), procfs.ReadTicks()
+	began, machine := time.Now(), process.ReadTicks()
 	work, err := do()
-	elapsed, stolen := time.Since(began), procfs.ReadTicks().StolenPercentSince(machine)
+	elapsed, stolen := time.Since(began), process.ReadTicks().StolenPercentSince(machine)
 	if err != nil {
 		return nil, err
 	}
@@ -126,11 +125,11 @@ func readProcess(pid int) (usage, error) {
 	if u.cpu, err = ProcessCPU(pid); err != nil {
 		return u, err
 	}
-	io, ioErr := procfs.ReadIO(pid)
-	memory, memoryErr := procfs.ReadMemory(pid)
-	u.reads, u.writes, u.disk = io.Reads, io.Writes, io.DiskBytes
+	io, ioErr := process.ReadIO(pid)
+	memory, memoryErr := process.ReadMemory(pid)
+	u.reads, u.writes, u.disk = int64(io.SyscR), int64(io.SyscW), int64(io.WriteBytes)
 	u.peak, u.resident = memory.Peak, memory.Resident
-	u.switches, err = procfs.Switches(pid)
+	u.switches, err = process.Switches(pid)
 	if err = cmp.Or(ioErr, memoryErr, err); err != nil {
 		return u, fmt.Errorf("read the server's counters: %w", err)
 	}

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"time"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -47,12 +46,12 @@ func (m *meter) read(ctx context.Context, daemons []*process.Daemon, started boo
 	var own syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &own) // fails only for invalid arguments
 	u.GeneratorCPU = time.Duration(own.Utime.Nano() + own.Stime.Nano()).Seconds()
-	u.Stolen = float64(procfs.ReadTicks().Stolen) / 100 // ticks of 10 ms
+	u.Stolen = float64(process.ReadTicks().Stolen) / 100 // ticks of 10 ms
 	return u
 }
 
 func readProcess(pid int) (reading, error) {
-	memory, err := procfs.ReadMemory(pid)
+	memory, err := process.ReadMemory(pid)
 	if err != nil {
 		return reading{}, err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/members"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -68,8 +67,8 @@ func (r *Runner) read(ctx context.Context) Usage {
 		if r.launch.Volumes != nil {
 			u.DeviceOperations, u.DeviceBytes = r.launch.Volumes.Served()
 		} else if r.options.Extended {
-			w := procfs.ReadWrites(r.started.Dir)
-			u.DeviceOperations, u.DeviceBytes = float64(w.Operations), float64(w.Bytes)
+			w := process.DeviceIO(r.started.Dir)
+			u.DeviceOperations, u.DeviceBytes = float64(w.WriteIOs), float64(w.WriteSectors*process.SectorBytes)
 		}
 		return u
 	}

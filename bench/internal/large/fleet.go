@@ -12,9 +12,9 @@ import (
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/page"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/term"
 	"sluice/bench/internal/volumes"
+	"sluice/bench/process"
 )
 
 // searchPeriod is the default period of a search, whose result is then confirmed with a full one.
@@ -25,7 +25,7 @@ const fleetUsage = `Usage: %s compare fleet [flags]
 Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints the ratios.`
 
 func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
-	o := fleet.Options{Extended: true, BeforeRestart: procfs.Evict}
+	o := fleet.Options{Extended: true, BeforeRestart: process.Evict}
 	f := flags.New(c.Bench+" compare fleet", fmt.Sprintf(fleetUsage, c.Bench))
 	validate := o.Register(f)
 	count := f.Int("members", 1, "`number` of members")

@@ -16,10 +16,10 @@ import (
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/paired"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/puts"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/scenario"
+	"sluice/bench/process"
 )
 
 const latencyUsage = `Usage: %s compare latency [flags]
@@ -198,7 +198,7 @@ func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (slic
 		Connections: latencyConnections, InFlight: latencyInFlight, ValueBytes: latencyValueBytes,
 		Interval: time.Second / time.Duration(rate), Ops: l.putsPerConnection(rate),
 	}
-	before := procfs.ReadTicks()
+	before := process.ReadTicks()
 	writes, latency, err := load.RunWatched(ctx, urls, l.watchers)
 	if err != nil {
 		return slice{}, err
@@ -207,7 +207,7 @@ func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (slic
 		latency = &writes.Latency
 	}
 	behind := writes.Failed > 0 || time.Since(writes.Began).Seconds() > overrunMax*l.duration.Seconds()
-	return slice{latency, behind, procfs.ReadTicks().StolenPercentSince(before)}, nil
+	return slice{latency, behind, process.ReadTicks().StolenPercentSince(before)}, nil
 }
 
 func (l latencyLoad) putsPerConnection(rate int) int {

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/prometheus/procfs/blockdevice"
 	"golang.org/x/sys/unix"
 
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/scale"
 	"sluice/bench/process"
 )
@@ -53,14 +53,14 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 	if err := unix.Access(procs, unix.W_OK); *cgroup != "" && err != nil {
 		return fmt.Errorf("--cgroup: cannot write to %s: %w", procs, err)
 	}
-	var before, after procfs.Reads
+	var before, after blockdevice.IOStats
 	u.AroundRestart = func(d *process.Daemon) (served func(), err error) {
 		if *cgroup != "" {
 			d.Under = []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, procs}
-			err = procfs.Evict(d.Dir) // pages that another cgroup has cached would not count against the limit
+			err = process.Evict(d.Dir) // pages that another cgroup has cached would not count against the limit
 		}
-		before = procfs.DeviceReads(d.Dir)
-		return func() { after = procfs.DeviceReads(d.Dir) }, err
+		before = process.DeviceIO(d.Dir)
+		return func() { after = process.DeviceIO(d.Dir) }, err
 	}
 	load := fmt.Sprintf("%d keys with values of about %d bytes", u.Keys, u.ValueBytes)
 	return c.each(ctx, load, func(server probe.Server) (run, error) {
@@ -68,8 +68,8 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 		return run{Figures: []fleet.Figure{
 			{Name: fmt.Sprintf("compaction of %d revisions, s", u.Revisions), Value: compaction.Wall.Seconds()},
 			{Name: "restart, s", Value: restart.Wall.Seconds()},
-			{Name: "restart, reads", Value: float64(after.Operations - before.Operations)},
-			{Name: "restart, MB read", Value: float64(after.Bytes-before.Bytes) / 1e6},
+			{Name: "restart, reads", Value: float64(after.ReadIOs - before.ReadIOs)},
+			{Name: "restart, MB read", Value: float64(after.ReadSectors-before.ReadSectors) * process.SectorBytes / 1e6},
 		}}, err
 	})
 }

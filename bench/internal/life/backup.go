@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"sluice/bench/internal/procfs"
+	"sluice/bench/process"
 )
 
 // backupSyncBytes bounds the backup's dirty pages, whose flush would stall the member on the same disk.
@@ -52,7 +52,7 @@ func (t *trial) saveSnapshot(ctx context.Context) (err error) {
 
 // restore deletes the member's data, and measures its restore from the backup until it serves.
 func (t *trial) restore(ctx context.Context) error {
-	if err := procfs.Evict(t.backupFile()); err != nil {
+	if err := process.Evict(t.backupFile()); err != nil {
 		return fmt.Errorf("no backup to restore: %w", err)
 	}
 	t.member.Kill()

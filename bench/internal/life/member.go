@@ -11,7 +11,6 @@ import (
 
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -67,7 +66,7 @@ func (t *trial) stop(ctx context.Context) error {
 
 // evict empties the page cache of a stopped member. Pages that another cgroup has cached would not count against the
 // limit.
-func (t *trial) evict() error { return procfs.Evict(t.member.Dir) }
+func (t *trial) evict() error { return process.Evict(t.member.Dir) }
 
 // prepare makes the member serve, if the step needs that. A member that is still starting gets more time.
 func (t *trial) prepare(ctx context.Context, s step) error {

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -62,7 +61,8 @@ func (m *meter) stop() Usage {
 
 func sample(pid int) (_ Usage, alive bool) {
 	cpu, cpuErr := process.CPUTime(pid)
-	read, readErr := procfs.DiskReadBytes(pid)
-	memory, _ := procfs.ReadMemory(pid) // zero during an exec or an exit
-	return Usage{CPU: cpu, ReadBytes: read, AnonymousBytesMax: memory.Anonymous}, cpuErr == nil && readErr == nil
+	io, readErr := process.ReadIO(pid)
+	memory, _ := process.ReadMemory(pid) // zero during an exec or an exit
+	usage := Usage{CPU: cpu, ReadBytes: int64(io.ReadBytes), AnonymousBytesMax: memory.Anonymous}
+	return usage, cpuErr == nil && readErr == nil
 }

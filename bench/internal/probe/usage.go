@@ -7,7 +7,6 @@ import (
 	"errors"
 	"time"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -21,7 +20,7 @@ type Usage struct {
 
 // Measure runs work and observes the member meanwhile. If the member exits, it cancels the work.
 func Measure(ctx context.Context, d *process.Daemon, work func(context.Context) error) (u Usage, err error) {
-	first, memoryErr := procfs.ReadMemory(d.PID())
+	first, memoryErr := process.ReadMemory(d.PID())
 	before, err := process.CPUTime(d.PID())
 	if err = errors.Join(err, memoryErr); err != nil {
 		return u, err
@@ -36,7 +35,7 @@ func Measure(ctx context.Context, d *process.Daemon, work func(context.Context) 
 			finished = true
 		case <-time.After(sampleInterval):
 		}
-		m, memoryErr := procfs.ReadMemory(d.PID())
+		m, memoryErr := process.ReadMemory(d.PID())
 		if memoryErr != nil && !finished {
 			cancel()
 			<-done

@@ -12,7 +12,6 @@ import (
 
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 )
@@ -64,7 +63,7 @@ func runOnce(ctx context.Context, server probe.Server, sh shape, n int, factor f
 	if err := sh.Load.run(ctx, s, n); err != nil {
 		return cost{}, err
 	}
-	memory, err := procfs.ReadMemory(d.PID())
+	memory, err := process.ReadMemory(d.PID())
 	return cost{micros: s.micros, peak: memory.Peak}, err
 }
 

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/procfs"
+	"sluice/bench/process"
 	"sluice/internal/testkit/trials"
 	"sluice/internal/text"
 	"sluice/server/tune"
@@ -122,7 +122,7 @@ func (f *injection) measure(ctx context.Context, o *outcome) error {
 	}
 	o.since = time.Now()
 	o.before = f.journal.between(o.since.Add(-f.quiet), f.quiet)
-	ticks, acting := procfs.ReadTicks(), ctx
+	ticks, acting := process.ReadTicks(), ctx
 	if f.course == finished {
 		var cancel context.CancelFunc
 		acting, cancel = context.WithTimeout(ctx, finishedAfter)
@@ -138,7 +138,7 @@ func (f *injection) measure(ctx context.Context, o *outcome) error {
 		lasts = finishedAfter
 	}
 	o.during = f.journal.between(o.since, lasts)
-	o.disturbed = procfs.ReadTicks().StolenPercentSince(ticks) > stolenPercentMax
+	o.disturbed = process.ReadTicks().StolenPercentSince(ticks) > stolenPercentMax
 	return err
 }
 

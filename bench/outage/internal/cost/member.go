@@ -9,7 +9,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/outage/internal/network"
 	"sluice/bench/process"
 )
@@ -99,7 +98,7 @@ func (m *member) sample() {
 	default:
 	}
 	// Both reads fail and return zero if the process has just ended.
-	memory, _ := procfs.ReadMemory(m.PID())
+	memory, _ := process.ReadMemory(m.PID())
 	cpu, _ := process.CPUTime(m.PID())
 	m.peak, m.cpu = max(m.peak, memory.Anonymous), max(m.cpu, cpu)
 	if memory.Anonymous > m.bytesMax {

@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -91,7 +90,7 @@ func (m *member) supervise() error {
 
 // anonymousBytes returns the resident memory of a process that the kernel cannot reclaim, or 0 if it is unknown.
 func anonymousBytes(pid int) int64 {
-	memory, _ := procfs.ReadMemory(pid)
+	memory, _ := process.ReadMemory(pid)
 	return memory.Anonymous
 }
 
