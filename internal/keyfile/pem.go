@@ -17,7 +17,7 @@ const (
 )
 
 var (
-	comment = regexp.MustCompile(`^\s*(#|;|//)`)
+	comment   = regexp.MustCompile(`^\s*(#|;|//)`)
 	beginLine = regexp.MustCompile(`^\s*-----BEGIN ([^-]*)-----\s*$`)
 	// notText matches control characters, and PEM's dashes in another encoding that were read as UTF-16.
 	notText = regexp.MustCompile(`[\x00-\x08\x{2d2d}\x{2d00}]`)
