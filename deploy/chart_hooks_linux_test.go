@@ -19,22 +19,19 @@ func (u chartUser) installOnOneNode() {
 // The Secret's password ends with a newline.
 func (u chartUser) protectAnOpenCluster() {
 	u.createSecrets()
-	for i, c := range []struct {
-		hasRoot, createRoot bool
-		tag                 string
-	}{{false, true, ""}, {true, true, ""}, {true, false, ""}, {true, false, "0.7.0"}} {
-		name, image := fmt.Sprint("open", i), fmt.Sprintf("image: {tag: %q}\n", c.tag)
-		u = u.release(name, 1, image)
+	for i, c := range []struct{ hasRoot, createRoot bool }{{false, true}, {true, true}, {true, false}} {
+		name := fmt.Sprint("open", i)
+		u = u.release(name, 1, "")
 		u.shell(u.deploy)
 		u.put("kept")
 		if c.hasRoot {
 			u.shell(`kubectl exec $NAME-0 -- etcdctl user add root --new-user-password=$'pass: word\n'`)
 		}
 		auth := fmt.Sprintf("auth: {rootSecret: root, createRoot: %t}\n", c.createRoot)
-		u = u.release(name, 1, image+auth)
+		u = u.release(name, 1, auth)
 		if u.deploy == asArgoCD { // it cannot see that the cluster exists
 			u.refused("already exists, set only trustedNetwork", u.deploy)
-			u = u.release(name, 1, image+auth+"trustedNetwork: true")
+			u = u.release(name, 1, auth+"trustedNetwork: true")
 		}
 		if u.deploy == asHelm && i == 0 {
 			u.refused("open0-test", asHelm+" --no-hooks; helm test $NAME")
@@ -47,7 +44,7 @@ func (u chartUser) protectAnOpenCluster() {
 		if u.deploy == asHelm {
 			u.await("helm test $NAME")
 		}
-		u = u.release(name, 1, image) // as for a user who manages authentication without the chart
+		u = u.release(name, 1, "") // as for a user who manages authentication without the chart
 		u.shell(u.deploy)
 		u.wantAuthentication()
 		u.uninstall()
@@ -113,20 +110,14 @@ func (u chartUser) chooseAfterTheLossOfEveryClaim() {
 	}
 }
 
-func (u chartUser) foundWithReleasedImages() {
-	for _, r := range releases.All()[firstChartRelease():] {
-		u = u.release("pinned", 1, "image: {tag: "+r.Version+"}")
-		u.shell(u.deploy + "; kubectl exec $NAME-0 -- etcdctl put key kept")
-		u.shell(u.commands("Change a value"))
-		u.want("kept")
-		u.loseEveryClaim()
-		if r.Version == "0.6.0" {
-			u.await("kubectl logs $NAME-0 | grep 'cannot fetch cluster info'")
-		} else {
-			u.want("")
-		}
-		u.uninstall()
-	}
+func (u chartUser) foundWithTheReleasedImage() {
+	u = u.release("pinned", 1, "image: {tag: "+releases.Latest().Version+"}")
+	u.shell(u.deploy + "; kubectl exec $NAME-0 -- etcdctl put key kept")
+	u.refused("this chart needs", asHelm+" --set image.tag=0.8.0")
+	u.shell(u.commands("Change a value"))
+	u.want("kept")
+	u.loseEveryClaim()
+	u.want("")
 }
 
 func (u chartUser) learnWhyAnInstallationFails() {

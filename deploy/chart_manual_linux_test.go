@@ -11,9 +11,9 @@ import (
 	"sluice/internal/testkit"
 )
 
-// chartManual is what a user of one version of the chart has: its README, a copy of its values.yaml, and perhaps a
-// pinned image. The chart that runs is always the current one.
-type chartManual struct{ readme, values, tag string }
+// chartManual is what a user of one version of the chart has: its README and a copy of its values.yaml. The chart
+// that runs is always the current one.
+type chartManual struct{ readme, values string }
 
 func releasedChartManual(t *testing.T, r releases.Release) chartManual {
 	return chartManual{
@@ -59,7 +59,7 @@ func (u chartUser) installAsPrinted() chartUser {
 	u.name, u.count = "sluice", 3
 	command := regexp.MustCompile(`(?m)^    helm install .*`).FindString(u.manual.readme)
 	u.shell("ln -s $CHART/.. deploy\n" +
-		strings.NewReplacer("REPOSITORY", "localhost/sluice", "TAG", u.manual.tag).Replace(command))
+		strings.NewReplacer("REPOSITORY", "localhost/sluice", "TAG", "").Replace(command))
 	if u.deploy == asArgoCD {
 		u.shell("helm synced $NAME")
 	}
@@ -86,7 +86,7 @@ func (u chartUser) takeOver() chartUser {
 	return u
 }
 
-// runTheRemainingBlocks runs those of a README from 0.7.0 on that surviveFailures and resize leave out.
+// runTheRemainingBlocks runs the blocks of the README that surviveFailures and resize leave out.
 func (u chartUser) runTheRemainingBlocks() {
 	u.installAsPrinted().uninstall()
 	u = u.takeOver().release("sluice", 3, "settings: {mailbox-watch: 512}")
@@ -99,56 +99,4 @@ func (u chartUser) runTheRemainingBlocks() {
 	u = u.release("moved", 1, "restore: {from: /var/lib/sluice/snapshot.db}")
 	u.shell(u.commands("Restore or move a cluster"))
 	u.want("kept")
-}
-
-// followTheFirstReadme runs every block of 0.6.0's README.
-func (u chartUser) followTheFirstReadme() {
-	ran := map[string]bool{"Set up your shell": true, "Take over kubernetes.yaml": true}
-	script := func(headings ...string) string {
-		text := u.commands("Set up your shell")
-		for _, heading := range headings {
-			ran[heading] = true
-			text += u.commands(heading)
-		}
-		return text
-	}
-	u.installAsPrinted().uninstall()
-	u = u.takeOver()
-	u.shell("kubectl exec $POD -- etcdctl snapshot save $PWD/snapshot.db")
-	u.uninstall()
-
-	u.createSecrets()
-	u.claim("snapshot", "ReadWriteOnce")
-	backups := u.claim("backups", "ReadWriteMany")
-	u = u.release("moved", 3, secureValues+"backups: {claim: backups, interval: 2s}")
-	_, forANewRelease, _ := strings.Cut(script("Move to another release"), "\n")
-	u.shell(forANewRelease)
-	u.wantAuthentication()
-	u.want("kept")
-	u.shell(script("Change a value"))
-	u.shell(script("Stop the members", "Start the members"))
-	u.want("kept")
-	u.shell("kubectl exec $POD -- touch /var/lib/sluice/data/member/snap/db.before-repair")
-	wantText(u.t, "the doctor", u.shell(script("A member does not start", "A member is fenced")), "in use")
-	u.refused("No such file", "kubectl exec $POD -- ls /var/lib/sluice/data/member/snap/db.before-repair")
-	u.shell("HEALTHY=$NAME-0\n" + script("Replace a member"))
-	u.want("kept")
-
-	u.shell("rm -f " + backups + "/*.db") // the first ones may lack root
-	u.put("saved")
-	u.await("grep -l saved $(ls -t " + backups + "/*.db | head -1) </dev/null")
-	u.shell(script("Fetch a backup"))
-	u.put("later")
-	u.shell(script("Restore a cluster") + "echo $TOKEN >token")
-	u.want("saved")
-	u.shell("TOKEN=$(cat token)\n" + script("Undo a restore"))
-	u.want("later")
-
-	u.shell("kill -STOP $(cat pods/$POD/sluice.pid)") // or it would replace the first lost member
-	u.shell("for POD in $NAME-{0,2}; do\n" + script("A node or volume is lost") + "done")
-	u.shell("kill -CONT $(cat pods/$POD/sluice.pid)\n" + script("Stop the members", "Lost quorum", "Restore a cluster"))
-	u.wantAuthentication()
-	u.shell(script("Clean up after a restore"))
-	u.want("later")
-	u.manual.wantBlocks(u.t, len(ran))
 }

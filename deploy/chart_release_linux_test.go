@@ -40,15 +40,9 @@ func TestChartReleases(t *testing.T) {
 		})
 	}
 	current := chartManual{readme: string(read(t, "chart/README.md"))}
-	released := releases.All()[firstChartRelease():]
-	first := releasedChartManual(t, released[0])
-	later := map[string]chartManual{"": current}
-	for _, r := range released[1:] {
-		later["-"+strings.ReplaceAll(r.Version, ".", "-")] = releasedChartManual(t, r)
-	}
+	manuals := map[string]chartManual{"": current, "-released": releasedChartManual(t, releases.Latest())}
 	for tool, deploy := range map[string]string{"helm": asHelm, "argo": asArgoCD} {
-		scenario(tool+"-first-readme", deploy, first, chartUser.followTheFirstReadme)
-		for version, manual := range later {
+		for version, manual := range manuals {
 			manual.wantBlocks(t, 7)
 			scenario(tool+"-failures"+version, deploy, manual, chartUser.surviveFailures)
 			scenario(tool+"-resize"+version, deploy, manual, chartUser.resize)
@@ -59,7 +53,7 @@ func TestChartReleases(t *testing.T) {
 		scenario(tool+"-auth", deploy, current, chartUser.protectAnOpenCluster)
 		scenario(tool+"-repair", deploy, current, chartUser.refuseAndRepairSettings)
 		scenario(tool+"-latest", deploy, current, chartUser.returnFromTheLatestBackup)
-		scenario(tool+"-pinned", deploy, current, chartUser.foundWithReleasedImages)
+		scenario(tool+"-pinned", deploy, current, chartUser.foundWithTheReleasedImage)
 	}
 	scenario("manifest", asHelm, current, chartUser.takeOverTheManifest)
 	scenario("subchart", asHelm, current, chartUser.restoreAnArchiveInASubchart)
@@ -68,9 +62,6 @@ func TestChartReleases(t *testing.T) {
 	scenario("apart", asHelm, current, chartUser.stayApartUnderALimitRange)
 	scenario("apply", asHelm, current, chartUser.applyRenderedHooks)
 	scenario("policy", asHelm, current, chartUser.keepOwnPoliciesInForce)
-	scenario("first-runbook", asHelm, first, chartUser.restoreAsTheFirstChartSays)
-	first.tag = released[0].Version
-	scenario("first-readme-and-image", asHelm, first, chartUser.followTheFirstReadme)
 }
 
 // wantAccepted skips the kinds of the Prometheus operator, whose definitions are not installed.
@@ -263,24 +254,6 @@ func (u chartUser) wantNoSecondFounding() {
 	u.loseEveryClaim()
 	u.await("for pod in $NAME-{0,1,2}; do kubectl logs $pod | grep 'says that the cluster exists'; done")
 	u.refused("Error", "kubectl exec $NAME-0 -- etcdctl put key diverged --command-timeout=3s")
-}
-
-// restoreAsTheFirstChartSays runs that chart's scripts, unchanged, against the current chart.
-func (u chartUser) restoreAsTheFirstChartSays() {
-	u = u.release("etcd", 3, "")
-	u.shell(u.deploy)
-	u.put("saved")
-	u.want("saved")
-	u.shell("kubectl exec $NAME-0 -- etcdctl snapshot save $PWD/snapshot.db")
-	u.put("later")
-
-	setUp := u.commands("Set up your shell")
-	u.shell(setUp + u.commands("Restore a cluster") + "echo $TOKEN >token")
-	u.want("saved")
-	u.shell(setUp + "helm uninstall $NAME") // the saved values now have a used token
-	u.refused("has no effect", asHelm+" --set restore.from=/var/lib/sluice/other.db")
-	u.shell(setUp + "TOKEN=$(cat token)\n" + u.commands("Undo a restore"))
-	u.want("later")
 }
 
 // deployWithoutOutage checks that no member leaves the client Service while its selector drops the neighbour.

@@ -49,9 +49,7 @@ func newChartUser(t *testing.T, c controlPlane, namespace, deploy string, manual
 			"sluice localhost/sluice:older": process.NeedReleases(t)[firstChartRelease()],
 		},
 	}
-	for i, program := range process.NeedReleases(t) {
-		k.programs["sluice localhost/sluice:"+releases.All()[i].Version] = program
-	}
+	k.programs["sluice localhost/sluice:"+releases.Latest().Version] = process.NeedLatestRelease(t)
 	var running sync.WaitGroup
 	running.Go(k.run)
 	t.Cleanup(running.Wait)
@@ -80,7 +78,7 @@ func (u chartUser) release(name string, count int, values string) chartUser {
 	u.name, u.count = name, count
 	write(u.t, filepath.Join(u.root, name+".yaml"),
 		mergeValues(u.t, u.manual.values, quickValues,
-			fmt.Sprintf("{replicaCount: %d, image: {tag: %q}}", count, u.manual.tag), values))
+			fmt.Sprintf(`{replicaCount: %d, image: {tag: ""}}`, count), values))
 	return u
 }
 

@@ -223,6 +223,8 @@ func TestChartRefusesMistakenValues(t *testing.T) {
 		"replicaCount=2":                         "one of 1, 3, 5",
 		"tls.secret=x":                           "'secret' not allowed",
 		"image.repository=":                      "set image.repository",
+		"image.tag=0.6.0":                        "this chart needs",
+		"image.tag=v0.8.0-arm64":                 "names Sluice 0.8.0",
 		"archive.url=/tmp":                       "does not match",
 		"settings.mailbox-propse=1":              "is unknown",
 		"settings.force-new-cluster=true":        "managed by the chart",

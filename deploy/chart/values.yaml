@@ -6,7 +6,7 @@ fullnameOverride: ""
 
 image:
   repository: "" # Required: your build of deploy/Containerfile.
-  tag: "" # Empty means "latest". Set one, so that all members run the same version.
+  tag: "" # Empty means "latest". Set one, so that all members run the same version: the chart's or the one before.
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -23,8 +23,7 @@ toolResources: {}
 
 # With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
 # Empty means "auto", except that no cluster is founded while a ConfigMap NAME-founded* exists. The pods then show
-# "existing" with SLUICE_PREFER_AUTO=true, so that an image up to 0.6.0 starts too. To found a cluster with such an image,
-# give it its version as image.tag, or set "new" for the first start only. If the hooks do not run, set "existing" afterwards.
+# "existing" with SLUICE_PREFER_AUTO=true.
 initialClusterState: ""
 
 # Each member's volume holds the database, its copies for snapshots and defragmentation, and the WAL. Fixed.
@@ -78,7 +77,7 @@ tls:
 # with tls.clientSecret or auth.rootSecret also needs tls.peerSecret, unless you declare its network trusted.
 trustedNetwork: false
 
-# A new cluster has authentication before it serves a client; with an image up to 0.6.0, only once Helm returns.
+# A new cluster has authentication before it serves a client.
 # A root in restored data keeps its password, which the Secret must match.
 # An upgrade enables authentication in an existing cluster, but nothing here disables it.
 # To change the password, run `etcdctl user passwd root`, and then update the Secret.

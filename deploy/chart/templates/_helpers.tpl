@@ -82,9 +82,4 @@ The ConfigMap that says that the cluster exists, with ETCD_INITIAL_CLUSTER_STATE
 {{- if not (or .Values.initialClusterState (eq (toString $restore.from) "latest") (and $restore.from (not $restore.token))) }}yes{{ end }}
 {{- end }}
 
-{{/* Nonempty if old-image.yaml founds the cluster, because the tag is that of a release without the state "auto". */}}
-{{- define "sluice.oldImage" }}
-{{- if regexMatch `^v?0\.[1-6]\.0($|[-_@])` (toString .Values.image.tag) }}{{ include "sluice.obeysRecord" . }}{{ end }}
-{{- end }}
-
 {{- define "sluice.valuesHash" }}{{ toJson .Values | print .Chart.Version | sha256sum | trunc 8 }}{{ end }}

@@ -1,7 +1,4 @@
-{{/*
-The hooks can run any number of times, and use only commands that every released image has. They keep no state, except
-those of old-image.yaml.
-*/}}
+{{/* The hooks keep no state, and can run any number of times. */}}
 
 {{/* Nonempty under Helm and Flux, which can read the namespace. Empty under Argo CD and `helm template`. */}}
 {{- define "sluice.seesCluster" }}{{ if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}yes{{ end }}{{ end }}
@@ -64,10 +61,7 @@ env:
   {{- include "sluice.credentials" . | indent 2 }}
 {{- end }}
 
-{{/*
-A container for a task of server/internal/cli/charthook. The arguments are the context and the task. An image up to 0.7.0
-only prints its version.
-*/}}
+{{/* A container for a task of server/internal/cli/charthook. The arguments are the context and the task. */}}
 {{- define "sluice.task" }}
 {{- $top := first . }}
 {{- $name := include "sluice.name" $top -}}

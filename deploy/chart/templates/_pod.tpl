@@ -113,11 +113,9 @@ affinity:
 {{- if include "sluice.obeysRecord" . }}
 - {name: SLUICE_RECORDED_STATE, value: $(ETCD_INITIAL_CLUSTER_STATE)} # "existing" in a ConfigMap forbids founding
 {{- end }}
-{{- if or (not (include "sluice.oldImage" .)) .Values.restore.from (eq (toString .Values.hooks) "false") (include "sluice.hasState" .) }}
 - {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ .Values.initialClusterState | default "existing" }}}
-{{- end }}
 {{- if not (or .Values.initialClusterState (contains "ETCD_INITIAL_CLUSTER_STATE" (toJson .Values.extraEnv))) }}
-- {name: SLUICE_PREFER_AUTO, value: "true"} # makes it "auto", with which an image up to 0.6.0 would not start
+- {name: SLUICE_PREFER_AUTO, value: "true"} # makes it "auto"
 {{- end }}
 {{- if .Values.restore.from }}
 - {name: ETCD_INITIAL_RESTORE, value: {{ include "sluice.copy" . | default .Values.restore.from | quote }}}
@@ -127,7 +125,7 @@ affinity:
 - {name: ETCD_INITIAL_RESTORE_FLAGS, value: {{ join " " . | quote }}}
 {{- end }}
 {{- end }}
-{{- if and .Values.auth.rootSecret (not (include "sluice.oldImage" .)) }}
+{{- if .Values.auth.rootSecret }}
 - {name: SLUICE_EXACT_PASSWORD, value: "true"} # clients that read the Secret keep its final newline too
 - {name: ETCD_INITIAL_ROOT_PASSWORD_FILE, value: "/etc/sluice/root/{{ .Values.auth.passwordKey }}"}
 {{- end }}

@@ -10,6 +10,13 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{/* Refuses mistakes that the schema cannot describe. */}}
 {{- define "sluice.validateValues" }}
 {{- $v := .Values }}
+{{- $own := semver .Chart.AppVersion }}
+{{- $oldest := printf "%d.%d.0" $own.Major (sub $own.Minor 1 | max 0) }}
+{{- with regexFind `^v?\d+\.\d+\.0($|[-_@])` (toString $v.image.tag) | regexFind `[\d.]+` }}
+  {{- if semverCompare (print "<" $oldest) . }}
+    {{- fail (printf "image.tag names Sluice %s, but this chart needs %s or later: set image.tag to a build of %s, or keep the chart of the image's release. If the image is newer than its tag suggests, give it another tag" . $oldest $own.Original) }}
+  {{- end }}
+{{- end }}
 {{- $reserved := list "name" "(data|wal|backup)-dir" "backup-(interval|keep)" "archive-url" "config-file"
   "force-new-cluster" "initial-(cluster|restore|root).*" ".*-urls" "discovery.*" "(peer-)?(cert|key|trusted-ca)-file"
   "(peer-)?(client-cert-auth|auto-tls)" }}
@@ -26,7 +33,7 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{- else if and (values $v.restore | compact) (not $v.restore.from) }}
   {{- fail "a restore needs restore.from" }}
 {{- else if and (eq (toString $v.initialClusterState) "new") (or $v.restore.from $v.auth.rootSecret) }}
-  {{- fail "initialClusterState=new would ignore restore.from and auth.rootSecret: clear it, and use an image after 0.6.0" }}
+  {{- fail "initialClusterState=new would ignore restore.from and auth.rootSecret: clear it" }}
 {{- else if and (eq (toString $v.restore.from) "latest") (not $v.archive.url) (not $v.backups.claim) }}
   {{- fail "restore.from=latest needs archive.url or backups.claim" }}
 {{- else if and $v.archive.recipient (not $v.archive.url) }}

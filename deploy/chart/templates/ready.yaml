@@ -7,17 +7,10 @@ installation may have to restore a large store. An upgrade's pod must end before
 {{- $seconds := include "sluice.live" . | fromJson | empty | ternary (empty .Values.restore.from | ternary 3600 86400) 240 }}
 {{- /* A pod that a failed attempt has left must be replaced, or it could still enable authentication. */}}
 {{- $name := or $auth.rootSecret (lookup "v1" "Pod" .Release.Namespace (print (include "sluice.name" .) "-auth")) | empty | ternary "quorum" "auth" }}
-{{- $oldAddsRoot := include "sluice.oldImageAddsRoot" . }}
 {{- include "sluice.hook" (list . $name "post-install,post-upgrade" 2 $seconds) }}
   restartPolicy: OnFailure
   containers:
-    {{- if $oldAddsRoot }}
-    - name: add-root
-      command: [etcdctl, --dial-timeout=1m, --command-timeout=1m, user, add, root, --new-user-password=$(ETCDCTL_PASSWORD)]
-      {{- include "sluice.client" . | nindent 6 }}
-    {{- else }}
     {{- include "sluice.task" (list . (empty $auth.createRoot | ternary "wait" "add-root")) | nindent 4 }}
-    {{- end }}
     - name: etcdctl
       command: [etcdctl, --dial-timeout=1m, --command-timeout=1m, auth, {{ empty $auth.rootSecret | ternary "status" "enable" }}]
       {{- include "sluice.client" . | nindent 6 }}

@@ -28,7 +28,7 @@ spec:
 {{- end }}
 
 {{- /* Users of restore.token were told to keep their values, and may have deleted the claim. */}}
-{{- if and (include "sluice.copy" .) (not (and .Values.restore.token .Release.IsUpgrade)) (not (include "sluice.oldImage" .)) }}
+{{- if and (include "sluice.copy" .) (not (and .Values.restore.token .Release.IsUpgrade)) }}
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -70,7 +70,7 @@ spec:
             - secretRef: {name: {{ quote . }}}
             {{- end }}
             {{- if include "sluice.obeysRecord" . }}
-            - configMapRef: {name: {{ include "sluice.founded" . }}, optional: {{ include "sluice.oldImageRestores" . | empty }}}
+            - configMapRef: {name: {{ include "sluice.founded" . }}, optional: true}
             {{- end }}
           env:
             - name: ETCD_NAME
