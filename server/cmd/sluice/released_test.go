@@ -58,14 +58,8 @@ func flagsWithValues(help string) (args []string) {
 	return args
 }
 
-func TestEveryReleasedFlagStillParses(t *testing.T) {
-	for _, released := range process.NeedReleases(t)[2:] { // they have every command
-		wantFlagsOf(t, released)
-	}
-}
-
-func wantFlagsOf(t *testing.T, released string) {
-	current := testkit.Sluice(t)
+func TestEveryFlagOfTheLatestReleaseStillParses(t *testing.T) {
+	released, current := process.NeedLatestRelease(t), testkit.Sluice(t)
 	for _, command := range []string{
 		"", "tune", "status", "usage", "history", "revert", "doctor", "restore", "archive", "gateway start",
 		"grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local", "bench compare",

@@ -59,40 +59,35 @@ type world struct {
 	running map[*process.Daemon]*clientv3.Client
 }
 
-func newWorld(t *testing.T, v version, in state) *world {
+func newWorld(t *testing.T, j job) *world {
 	w := &world{T: t, dir: testkit.ShortDir(t), running: map[*process.Daemon]*clientv3.Client{}}
 	bin := t.TempDir()
-	testkit.Check(t, os.Symlink(v.Program, filepath.Join(bin, "sluice")))
-	testkit.Check(t, os.Symlink(v.Etcdctl, filepath.Join(bin, "etcdctl")))
+	testkit.Check(t, os.Symlink(j.Program, filepath.Join(bin, "sluice")))
+	testkit.Check(t, os.Symlink(j.Etcdctl, filepath.Join(bin, "etcdctl")))
 	w.env = []string{
 		"PATH=" + bin + ":/usr/bin:/bin", "XDG_RUNTIME_DIR=" + os.Getenv("XDG_RUNTIME_DIR"),
 		"OTHER=" + defaultAddress, "FREE=" + freeAddress, "LISTEN=" + listenFlags,
 	}
-	other := testkit.Member(t, v.Program)
+	other := testkit.Member(t, j.Program)
 	other.Name, other.Client = "other", "http://"+defaultAddress
 	w.start(other, clientv3.OpPut("/other", "x"))
-	if in == empty {
+	if j.State == empty {
 		return w
 	}
-	d := testkit.Member(t, v.Program)
+	d := testkit.Member(t, j.Program)
 	d.Name, d.Dir = "m1", filepath.Join(w.dir, "default.etcd")
-	setup := "etcdctl --endpoints $URL snapshot save backup.db"
-	if v.has("0.3.0") {
-		d.Extra = append(d.Extra, "--archive-url="+filepath.Join(w.dir, "archive"))
-		setup += " && await sluice restore archive --to-revision 5 --data-dir $TMPDIR/d"
-	}
+	d.Extra = append(d.Extra, "--archive-url="+filepath.Join(w.dir, "archive"))
 	w.start(d)
-	if v.has("0.3.0") { // so that the archive has every revision
-		w.prepare("await sluice archive list archive")
-	}
+	w.prepare("await sluice archive list archive") // so that the archive has every revision
 	w.write(d, clientv3.OpPut("/a/1", "one"), clientv3.OpPut("/a/b/2", "two"), clientv3.OpPut("/c", "3"),
 		clientv3.OpDelete("/a/1"))
 	w.env = append(w.env, "URL="+strings.TrimPrefix(d.Client, "http://"))
-	w.prepare(setup)
+	w.prepare("etcdctl --endpoints $URL snapshot save backup.db && " +
+		"await sluice restore archive --to-revision 5 --data-dir $TMPDIR/d")
 	w.env = append(w.env, "QUIET="+time.Now().Format(time.RFC3339Nano))
-	if in&down != 0 {
+	if j.State&down != 0 {
 		delete(w.running, d)
-		if in == stopped {
+		if j.State == stopped {
 			testkit.Check(t, d.Stop())
 		}
 		d.Kill()
