@@ -208,7 +208,7 @@ func (u chartUser) upgradeTheFirstChart() {
 		u.onOldCluster(old, "user", "add", "root", "--new-user-password=pass: word\n") // the hook cannot retry this
 		u.onOldCluster(old, "snapshot", "save", u.claim("source", "ReadWriteOnce")+"/db")
 		u.createSecrets()
-		u = u.release("etcd", 3, authValues+"restore: {claim: source, from: /restore/db, token: first}")
+		u = u.release("etcd", 3, "auth: {rootSecret: root}\nrestore: {claim: source, from: /restore/db, token: first}")
 		u.shell("helm install" + released + ",auth.createRoot=false; kubectl delete pvc/source")
 		u.put("kept")
 		u.keeps(threeMembers, "helm upgrade $NAME $CHART --reuse-values --wait --wait-for-jobs")
