@@ -2,7 +2,6 @@ package tracing
 
 import (
 	"context"
-	"encoding/json"
 	"math"
 	"sync/atomic"
 	"testing"
@@ -19,7 +18,6 @@ import (
 type overload struct {
 	*members
 	roundTrip      time.Duration
-	olderPeers     bool // they ignore the fields that 0.9.0 does not know
 	queries, bytes atomic.Int64
 	index          uint64
 }
@@ -38,14 +36,6 @@ func newOverload(t *testing.T, roundTrip time.Duration, tracing bool) *overload 
 
 func (o *overload) ask(ctx context.Context, id uint64, body []byte) ([]byte, error) {
 	time.Sleep(o.roundTrip)
-	if o.olderPeers {
-		var query wireQuestions
-		if err := json.Unmarshal(body, &query); err != nil {
-			return nil, err
-		}
-		query.Compact, query.Budgeted, query.Age = 0, false, 0
-		body, _ = json.Marshal(query) // it has just been decoded
-	}
 	response, err := o.members.ask(ctx, id, body)
 	o.queries.Add(1)
 	o.bytes.Add(int64(callBytes + len(body) + len(response)))
@@ -166,26 +156,23 @@ func TestTracingKeepsItsRateOnANarrowLink(t *testing.T) {
 	})
 }
 
-func TestLastingOverloadNeverSeemsToHaveEndedWithPeersOfAnyVersion(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			o := newOverload(t, 300*time.Millisecond, false)
-			o.olderPeers = older
-			o.tracers[0].budget.SetCores(0.001)
-			o.during(func() {
-				for range 100 {
-					o.send(100, 300*time.Millisecond, nil)
-					if age := o.tracers[0].Calls().Record.Total(calls.Judged).Age; age > 3 {
-						t.Errorf("older peers %v: the newest verdict is %.1f s old", older, age)
-					}
+func TestLastingOverloadNeverSeemsToHaveEnded(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		o := newOverload(t, 300*time.Millisecond, false)
+		o.tracers[0].budget.SetCores(0.001)
+		o.during(func() {
+			for range 100 {
+				o.send(100, 300*time.Millisecond, nil)
+				if age := o.tracers[0].Calls().Record.Total(calls.Judged).Age; age > 3 {
+					t.Errorf("the newest verdict is %.1f s old", age)
 				}
-			})
-			if judged := o.tracers[0].Calls().Record.Total(calls.Judged); judged.Name != blameNetwork {
-				t.Errorf("older peers %v: the verdicts lack the peers' evidence: %+v", older, judged.Label)
 			}
-			o.checkCounts()
 		})
-	}
+		if judged := o.tracers[0].Calls().Record.Total(calls.Judged); judged.Name != blameNetwork {
+			t.Errorf("the verdicts lack the peers' evidence: %+v", judged.Label)
+		}
+		o.checkCounts()
+	})
 }
 
 // The slowest requests alone would give all of the time to their own cause.

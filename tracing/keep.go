@@ -17,10 +17,9 @@ import (
 
 // This file has the protocol of a lookup, and the side that responds to it. One call carries the questions about a
 // batch of requests: outliers, sampled reads and forwarded lease requests. The peer returns its timestamps in
-// wall-clock time and exports its own spans, for a write once it has finished with the entry. Both messages are JSON
-// with a version: an unknown version is refused, and unknown fields are ignored. Only the response to a query that asks
-// for it has the form of keep_compact.go. A read takes two calls, because only the leader knows which heartbeat
-// confirmed its round.
+// wall-clock time and exports its own spans, for a write once it has finished with the entry. The query is JSON with a
+// version: an unknown version is refused, and unknown fields are ignored. The response has the form of keep_compact.go.
+// A read takes two calls, because only the leader knows which heartbeat confirmed its round.
 //
 // Rule: design.md section 6.
 
@@ -38,7 +37,7 @@ const (
 	pausesBefore = 10 * time.Second
 	// queriesPerSecond bounds the calls that a member answers.
 	queriesPerSecond = 1000
-	// questionsMax bounds the questions of one call. Older members read only the first firstQuestionsMax.
+	// questionsMax bounds the questions of one call. Release 0.10.0 refuses more than firstQuestionsMax in List.
 	questionsMax, firstQuestionsMax = 2048, 64
 )
 
@@ -57,7 +56,6 @@ type (
 		List    []question `json:"ask"`
 		More    []question `json:"more,omitempty"`
 
-		// Members up to 0.9.0 neither send nor read these.
 		Compact  int   `json:"compact,omitempty"`  // the newest compactVersion that the sender reads
 		Budgeted bool  `json:"budgeted,omitempty"` // the sender's tracing is off, and it rests if the response says so
 		Age      int64 `json:"age,omitempty"`      // the time since the oldest of the requests ended
@@ -80,40 +78,37 @@ type (
 		parents []Context // Context and Contexts, decoded
 	}
 	wireAnswers struct {
-		Version int         `json:"v"`
-		List    []wireStory `json:"told"`              // one for each question
-		Batched bool        `json:"batched,omitempty"` // the member has read More and Contexts
-
-		rest time.Duration // until the member can afford another query; only in the compact form
+		List []wireStory   // one for each question
+		rest time.Duration // until the member can afford another query
 	}
 	wireStory struct {
-		Append    *wireStamp  `json:"append,omitempty"`
-		Persist   *wireStamp  `json:"persist,omitempty"`
-		Commit    *wireStamp  `json:"commit,omitempty"`
-		Apply     *wireStamp  `json:"apply,omitempty"`
-		Round     *wireStamp  `json:"round,omitempty"`
-		Lease     *wireStamp  `json:"lease,omitempty"`
-		Persisted []wireStamp `json:"persisted,omitempty"`
-		Applied   []wireStamp `json:"applied,omitempty"`
-		Acks      []wireStamp `json:"acks,omitempty"`
-		Pauses    []wireStamp `json:"pauses,omitempty"`
-		Felt      bool        `json:"felt,omitempty"`
-		DiskBound bool        `json:"disk_bound,omitempty"`
-		Stalls    []stall     `json:"stalls,omitempty"`  // older members neither send nor read it
-		Job       pacer.Kind  `json:"job,omitempty"`     // likewise
-		Load      *flood.Load `json:"load,omitempty"`    // likewise
-		Floors    *floors     `json:"floors,omitempty"`  // likewise
-		NoSpans   bool        `json:"nospans,omitempty"` // spans were wanted, but none will be exported
+		Append    *wireStamp
+		Persist   *wireStamp
+		Commit    *wireStamp
+		Apply     *wireStamp
+		Round     *wireStamp
+		Lease     *wireStamp
+		Persisted []wireStamp
+		Applied   []wireStamp
+		Acks      []wireStamp
+		Pauses    []wireStamp
+		Felt      bool
+		DiskBound bool
+		Stalls    []stall
+		Job       pacer.Kind
+		Load      *flood.Load
+		Floors    *floors
+		NoSpans   bool // spans were wanted, but none will be exported
 	}
 	wireStamp struct {
-		In        int64  `json:"in,omitempty"`
-		Out       int64  `json:"out"`
-		Term      uint64 `json:"t,omitempty"`
-		Write     int64  `json:"w,omitempty"`
-		Sync      int64  `json:"s,omitempty"`
-		Peer      uint64 `json:"p,omitempty"`
-		Bytes     int64  `json:"b,omitempty"`
-		Heartbeat uint64 `json:"h,omitempty"`
+		In        int64
+		Out       int64
+		Term      uint64
+		Write     int64
+		Sync      int64
+		Peer      uint64
+		Bytes     int64
+		Heartbeat uint64
 	}
 )
 
@@ -136,7 +131,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 	b.refresh(t, home)
 	rounds := roundIndex{trail: home.Trails.Round, peer: query.From}
 	floors := sync.OnceValue(home.Trails.floors)
-	answers := wireAnswers{Version: keepVersion, List: make([]wireStory, len(list)), Batched: true}
+	answers := wireAnswers{List: make([]wireStory, len(list))}
 	for i := range list {
 		q := &list[i]
 		story := home.Trails.Proposal(q.Term, q.Index)
@@ -157,10 +152,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		t.budget.Charge(budget.Respond, budget.Cost{CPU: callCPU + time.Duration(len(list))*questionCPU}, Clock())
 		answers.rest = t.budget.Rest(budget.Respond, Clock())
 	}
-	if query.Compact >= compactVersion {
-		return encodeCompact(&answers), nil
-	}
-	return json.Marshal(answers)
+	return encodeCompact(&answers), nil
 }
 
 // exportAsked exports the spans that a question asks for, and reports whether it could. A write waits until this member
@@ -192,15 +184,22 @@ func (t *Tracer) exportAsked(b *spanBuilder, q *question, story *Story) bool {
 
 func (w wireQuestions) encode(list []question) ([]byte, error) {
 	n := min(len(list), firstQuestionsMax)
-	w.Version, w.List, w.More = keepVersion, list[:n], list[n:]
+	w.Version, w.Compact, w.List, w.More = keepVersion, compactVersion, list[:n], list[n:]
 	return json.Marshal(w)
 }
 
 func decodeQuestions(body []byte) (w wireQuestions, list []question, err error) {
-	if err := decodeKeep(body, &w, &w.Version); err != nil {
-		return wireQuestions{}, nil, err
+	if len(body) > keepBytesMax {
+		return wireQuestions{}, nil, fmt.Errorf("%w: too large (%d bytes)", ErrKeep, len(body))
 	}
-	if list = append(w.List, w.More...); len(w.List) > firstQuestionsMax || len(list) > questionsMax {
+	if err := json.Unmarshal(body, &w); err != nil {
+		return wireQuestions{}, nil, fmt.Errorf("%w: %w", ErrKeep, err)
+	}
+	if w.Version != keepVersion || w.Compact < compactVersion {
+		return wireQuestions{}, nil, fmt.Errorf("%w: version %d.%d, want %d.%d",
+			ErrKeep, w.Version, w.Compact, keepVersion, compactVersion)
+	}
+	if list = append(w.List, w.More...); len(list) > questionsMax {
 		return wireQuestions{}, nil, fmt.Errorf("%w: query lists too many requests (%d)", ErrKeep, len(list))
 	}
 	for i := range list {
@@ -217,35 +216,18 @@ func decodeQuestions(body []byte) (w wireQuestions, list []question, err error) 
 	return w, list, nil
 }
 
-func decodeAnswers(body []byte, want int) (w wireAnswers, err error) {
-	if len(body) > 0 && body[0] == compactVersion {
-		w, err = decodeCompact(body)
-	} else {
-		err = decodeKeep(body, &w, &w.Version)
+func decodeAnswers(body []byte, want int) (wireAnswers, error) {
+	if len(body) == 0 || body[0] != compactVersion {
+		return wireAnswers{}, fmt.Errorf("%w: unknown response format", ErrKeep)
 	}
+	w, err := decodeCompact(body)
 	if err != nil {
 		return wireAnswers{}, err
-	}
-	if !w.Batched {
-		want = min(want, firstQuestionsMax)
 	}
 	if len(w.List) != want {
 		return wireAnswers{}, fmt.Errorf("%w: got %d results for %d requests", ErrKeep, len(w.List), want)
 	}
 	return w, nil
-}
-
-func decodeKeep(body []byte, into any, version *int) error {
-	if len(body) > keepBytesMax {
-		return fmt.Errorf("%w: too large (%d bytes)", ErrKeep, len(body))
-	}
-	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("%w: %w", ErrKeep, err)
-	}
-	if *version != keepVersion {
-		return fmt.Errorf("%w: version %d, want %d", ErrKeep, *version, keepVersion)
-	}
-	return nil
 }
 
 func (s *Story) wire(wall int64) (w wireStory) {

@@ -8,11 +8,11 @@ import (
 	"sluice/tracing/internal/flood"
 )
 
-// This file has the compact form of wireAnswers, which a member sends if the query asks for it. Numbers are varints, and
-// each time is relative to the one before it. What the stories have in common is sent once. The form has no room for
-// unknown fields, so a new field needs a new compactVersion.
+// This file has the compact form of wireAnswers. Numbers are varints, and each time is relative to the one before it.
+// What the stories have in common is sent once. The form has no room for unknown fields, so a new field needs a new
+// compactVersion.
 
-// compactVersion is the first byte of the form. JSON never begins with it.
+// compactVersion is the first byte of the form.
 const compactVersion = 1
 
 // compactCodec encodes or decodes. Each of its methods does both, so that the two directions cannot differ.
@@ -38,7 +38,7 @@ func encodeCompact(w *wireAnswers) []byte {
 
 // decodeCompact takes a body that begins with compactVersion.
 func decodeCompact(body []byte) (wireAnswers, error) {
-	c, w := compactCodec{decoding: true, data: body[1:]}, wireAnswers{Version: keepVersion, Batched: true}
+	c, w := compactCodec{decoding: true, data: body[1:]}, wireAnswers{}
 	c.answers(&w)
 	if c.damaged || len(c.data) > 0 || len(body) > keepBytesMax {
 		return wireAnswers{}, fmt.Errorf("%w: invalid compact response", ErrKeep)

@@ -45,7 +45,7 @@ func fillRandomly(v reflect.Value, random *rand.Rand) {
 
 func randomAnswers(seed uint64) wireAnswers {
 	random := rand.New(rand.NewPCG(seed, 0))
-	w := wireAnswers{Version: keepVersion, Batched: true, List: make([]wireStory, 3), rest: time.Duration(seed)}
+	w := wireAnswers{List: make([]wireStory, 3), rest: time.Duration(seed)}
 	for i := range w.List {
 		fillRandomly(reflect.ValueOf(&w.List[i]).Elem(), random)
 	}
@@ -91,17 +91,19 @@ func TestCompactResponseOfAThrottledMemberIsATenthOfItsJSON(t *testing.T) {
 		from := now + i*int64(pulseEvery)
 		peer.stalls.stalls = append(peer.stalls.stalls, stall{from, from + int64(pulseEvery), 9e7, 9e7, VerdictThrottled})
 	}
-	var bodies [2][]byte
-	for i, query := range []wireQuestions{{}, {Compact: compactVersion}} {
-		body, err := query.encode(questions)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if bodies[i], err = peer.Answer(body); err != nil {
-			t.Fatal(err)
-		}
+	query, err := wireQuestions{}.encode(questions)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if !json.Valid(bodies[0]) || 10*len(bodies[1]) > len(bodies[0]) {
-		t.Errorf("%d bytes, and %d for an older member", len(bodies[1]), len(bodies[0]))
+	body, err := peer.Answer(query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answers, err := decodeAnswers(body, len(questions))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if plain, err := json.Marshal(answers); err != nil || 10*len(body) > len(plain) {
+		t.Errorf("%d bytes, and %d as JSON: %v", len(body), len(plain), err)
 	}
 }

@@ -1,7 +1,6 @@
 package tracing
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -238,10 +237,8 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 }
 
 func (q *peerQuery) send(ctx context.Context, l *lookup, peer uint64) error {
-	// An older member answers only the first questions, so those for verdicts go first.
-	slices.SortStableFunc(q.subjects, func(a, b *subject) int { return cmp.Compare(b.question.Took, a.question.Took) })
 	questions := make([]question, len(q.subjects))
-	query := wireQuestions{From: l.home.ID, Compact: compactVersion, Budgeted: l.budget != nil}
+	query := wireQuestions{From: l.home.ID, Budgeted: l.budget != nil}
 	for i, s := range q.subjects {
 		questions[i] = s.question
 		if query.Budgeted {
@@ -272,7 +269,7 @@ func (q *peerQuery) collect(peer, leader uint64) {
 		if s.requests == nil {
 			s.completers = answer.completers(peer)
 		}
-		if answer.NoSpans || len(s.requests) > 1 && !q.answers.Batched {
+		if answer.NoSpans {
 			s.missing = append(s.missing, peer)
 		}
 		if peer == leader && answer.Round != nil {

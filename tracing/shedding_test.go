@@ -2,7 +2,6 @@ package tracing
 
 import (
 	"context"
-	"encoding/json"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -128,27 +127,6 @@ func TestMembersWithFullQueuesDropTheSameTraces(t *testing.T) {
 	}
 	if n := fuller.in.Backlog(); n == 0 || n == 1000 {
 		t.Errorf("%d of 1000 were kept", n)
-	}
-}
-
-// An older member reads one context of each question, and only the first questions.
-func TestReadsThatAnOlderPeerLeavesOutAreMarked(t *testing.T) {
-	var q peerQuery
-	for i := range firstQuestionsMax + 2 {
-		q.subjects = append(q.subjects, &subject{requests: make([]*request, 1+i%2)})
-	}
-	body, err := json.Marshal(wireAnswers{Version: keepVersion, List: make([]wireStory, firstQuestionsMax)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if q.answers, err = decodeAnswers(body, len(q.subjects)); err != nil {
-		t.Fatal(err)
-	}
-	q.collect(2, 2)
-	for i, s := range q.subjects {
-		if want := i >= firstQuestionsMax || len(s.requests) > 1; slices.Contains(s.missing, 2) != want {
-			t.Errorf("question %d: missing %v", i, s.missing)
-		}
 	}
 }
 

@@ -594,15 +594,17 @@ func TestPace(t *testing.T) {
 // What other members send is bounded and checked.
 func TestKeepRefuses(t *testing.T) {
 	x := newMembers(t, nil).tracers[0]
-	many := `{"v":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, firstQuestionsMax+1), ",") + `]}`
+	many := `{"v":1,"compact":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, questionsMax+1), ",") + `]}`
 	for _, body := range []string{
-		"", "{", `{"v":2,"ask":[]}`, `{"v":1,"ask":[{"c":"AAAA"}]}`, `{"v":1,"ask":[{"i":-1}]}`, many, strings.Repeat(" ", keepBytesMax+1),
+		"", "{", `{"v":2,"compact":1,"ask":[]}`, `{"v":1,"ask":[]}`,
+		`{"v":1,"compact":1,"ask":[{"c":"AAAA"}]}`, `{"v":1,"compact":1,"ask":[{"i":-1}]}`, many,
+		strings.Repeat(" ", keepBytesMax+1),
 	} {
 		if _, err := x.Answer([]byte(body)); !errors.Is(err, ErrKeep) {
 			t.Errorf("%.40s: %v", body, err)
 		}
 	}
-	full := `{"v":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, 1), ",") + `]}`
+	full := `{"v":1,"compact":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, 1), ",") + `]}`
 	busy := false
 	for range 10 * queriesPerSecond {
 		_, err := x.Answer([]byte(full))
@@ -611,14 +613,16 @@ func TestKeepRefuses(t *testing.T) {
 	if !busy {
 		t.Error("answers any number of questions")
 	}
-	if _, err := decodeAnswers([]byte(`{"v":1,"told":[{}]}`), 2); !errors.Is(err, ErrKeep) {
+	if _, err := decodeAnswers([]byte(`{"v":1,"told":[{}]}`), 1); !errors.Is(err, ErrKeep) {
+		t.Errorf("a response in JSON: %v", err)
+	}
+	if _, err := decodeAnswers(encodeCompact(&wireAnswers{List: make([]wireStory, 1)}), 2); !errors.Is(err, ErrKeep) {
 		t.Errorf("one answer to two questions: %v", err)
 	}
 }
 
 func FuzzKeep(f *testing.F) {
-	f.Add([]byte(`{"v":1,"from":2,"ask":[{"c":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGAE=","t":3,"i":7,"r":1,"rev":9}]}`))
-	f.Add([]byte(`{"v":1,"told":[{"append":{"in":1,"out":2},"acks":[{"out":3,"p":2}]}]}`))
+	f.Add([]byte(`{"v":1,"compact":1,"from":2,"ask":[{"c":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGAE=","t":3,"i":7,"r":1,"rev":9}]}`))
 	f.Add(encodeCompact(&wireAnswers{List: randomAnswers(1).List[:1]}))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if _, list, err := decodeQuestions(body); err == nil && len(list) > questionsMax {

@@ -20,8 +20,8 @@
 //  7. Tag that commit with "v" and the version, run this command on it with your name and address in -maintainer, and
 //     publish the directory dist.
 //  8. In the next commit, start a new section "Unreleased". Add the release to internal/releases, where it takes over
-//     SLUICE_LATEST_RELEASE and its predecessor gets a variable of its own. Name its commit in the rolling upgrade of
-//     .ci/tiers, and add the new names of server/embed to its released_test.go.
+//     SLUICE_LATEST_RELEASE and its predecessor gets a variable of its own. Add the new names of server/embed to its
+//     released_test.go.
 //  9. For each file or format that the release has added, add a test that opens what it has stored to .ci/tiers.
 package main
 

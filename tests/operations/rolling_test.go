@@ -20,16 +20,21 @@ func TestMigrationFromEtcdKeepsHashesEqual(t *testing.T) {
 func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	process.ForEachRelease(t, func(t *testing.T, release string) {
-		t.Parallel()
-		c, l := replaceUnderLoad(t, release, testkit.Sluice(t))
-		for _, d := range c.Members {
-			check(t, d.Stop())
-			startAs(t, d, release)
-			l.awaitProgress()
-		}
-		l.verify()
-	})
+	for name, need := range map[string]func(testing.TB) string{
+		"first": process.NeedRelease, "latest": process.NeedLatestRelease,
+	} {
+		t.Run(name, func(t *testing.T) {
+			release := need(t)
+			t.Parallel()
+			c, l := replaceUnderLoad(t, release, testkit.Sluice(t))
+			for _, d := range c.Members {
+				check(t, d.Stop())
+				startAs(t, d, release)
+				l.awaitProgress()
+			}
+			l.verify()
+		})
+	}
 }
 
 // replaceUnderLoad moves three members with auth, leases and mutual TLS from one program to another, one at a time.

@@ -31,6 +31,28 @@ func healthy() []Member {
 	return members
 }
 
+// withVerdicts gives each member that has only mean times the verdicts that its survey would reach.
+func withVerdicts(members []Member) []Member {
+	c := newCluster(members)
+	for _, m := range c.members {
+		if m.Calls != nil || len(m.Meters.Blame) > 0 {
+			continue
+		}
+		all, writes := m.Meters.Requests().Seconds, m.Meters.Writes
+		disk := min(writes.Seconds, writes.Count*m.Meters.sync()*(1+m.Meters.diskBusy()))
+		if m.Meters.databaseBehind() >= 2*significant {
+			disk = writes.Seconds
+		}
+		verdict, seconds := "network "+c.leader, min(all-disk, writes.Count*c.quorumWait())
+		if busiest, pressure := c.worst(cpuPressure); pressure >= 1 {
+			_, why := busiest.Meters.CPU.Starved()
+			verdict, seconds = why+" "+busiest.Name, all-disk
+		}
+		m.Meters.Blame = tally{"fsync " + m.Name: disk, verdict: seconds, "admission " + m.Name: all - disk - seconds}
+	}
+	return members
+}
+
 type change func(members []Member)
 
 func set(name, value string) change {
@@ -188,7 +210,7 @@ func TestAdvise(t *testing.T) {
 		for _, change := range c.changes {
 			change(members)
 		}
-		a := Advise(members, true).WithCommand(nil)
+		a := Advise(withVerdicts(members), true).WithCommand(nil)
 		got, text := string(a.Bottleneck), a.Text()
 		if a.Bottleneck == Setting {
 			got = a.Setting + "=" + a.Recommended

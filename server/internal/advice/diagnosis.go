@@ -98,17 +98,6 @@ func (d diagnosis) write() Advice {
 	}
 }
 
-// Headline returns the sentence that names the cause. It is empty if the advice only repeats a finding.
-func Headline(a Advice) string {
-	switch {
-	case a.Headline != "" || a.Finding != "":
-		return a.Headline
-	case a.Bottleneck == Alarm || a.Bottleneck == Capacity: // a finding, from a member up to 0.8.0
-		return ""
-	}
-	return FirstSentence(a.Summary)
-}
-
 // FirstSentence cuts a text that has no headline of its own.
 func FirstSentence(text string) string {
 	sentence, _, _ := strings.Cut(text, ". ")

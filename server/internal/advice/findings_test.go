@@ -70,14 +70,11 @@ func TestHeadlineIsTheWholeSentenceThatNamesTheCause(t *testing.T) {
 		advice Advice
 		want   string
 	}{
-		"name with a full stop":   {flood, want},
-		"after a finding":         {flood.WithCapacity(down), want},
-		"only a finding":          {Advise(healthy(), true).WithCapacity(down), ""},
-		"older member":            {Advice{Bottleneck: Disk, Summary: "The disk. Replace it."}, "The disk."},
-		"older member's alarm":    {Advice{Bottleneck: Alarm, Summary: "NOSPACE."}, ""},
-		"older member's capacity": {Advice{Bottleneck: Capacity, Summary: "Nearly full."}, ""},
+		"name with a full stop": {flood, want},
+		"after a finding":       {flood.WithCapacity(down), want},
+		"only a finding":        {Advise(healthy(), true).WithCapacity(down), ""},
 	} {
-		if got := Headline(c.advice); got != c.want {
+		if got := c.advice.Headline; got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

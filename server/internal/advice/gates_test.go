@@ -27,7 +27,7 @@ func TestEveryGateShowsInTheAdvice(t *testing.T) {
 		if !ok {
 			want = name
 		}
-		if a := Advise(members, true); !strings.Contains(fmt.Sprint(a.Summary, a.Evidence), want) {
+		if a := Advise(withVerdicts(members), true); !strings.Contains(fmt.Sprint(a.Summary, a.Evidence), want) {
 			t.Errorf("add the gate %s to limits in settings.go, or to a list in gates.go; the advice is %+v", name, a)
 		}
 	}
@@ -41,7 +41,7 @@ func TestQueuedWritesDoNotHideTheBottleneckBehindThem(t *testing.T) {
 		cause(members)
 		members[0].Meters.Writes.Seconds *= 10
 		hold(gates.RunningWrites, 0.9)(members)
-		a := Advise(members, true)
+		a := Advise(withVerdicts(members), true)
 		if string(a.Bottleneck)+" "+a.Setting != want || !strings.Contains(fmt.Sprint(a.Evidence), gates.RunningWrites) {
 			t.Errorf("want %s: %+v", want, a)
 		}

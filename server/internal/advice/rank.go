@@ -222,9 +222,6 @@ func (c *cluster) surveyed(m Member) []loss {
 	for _, key := range slices.Sorted(maps.Keys(blame)) {
 		sampled += blame[key]
 	}
-	if m.Calls == nil && sampled == 0 {
-		blame, sampled = c.estimate(m), m.Meters.Requests().Seconds
-	}
 	leaderless := m.Meters.Gates["no-leader"].Wait + m.Meters.Gates["leader-change"].Wait
 	for _, key := range slices.Sorted(maps.Keys(blame)) {
 		verdict, where, _ := strings.Cut(key, " ")
@@ -236,24 +233,10 @@ func (c *cluster) surveyed(m Member) []loss {
 			leaderless -= seconds
 		}
 	}
-	// The sample can miss waits for a leader, and members up to 0.8.0 give them no verdict of their own.
+	// The sample can miss waits for a leader.
 	return append(losses, loss{
 		verdict: "consensus", called: m.Name, age: m.Meters.Calls.Total(calls.Slow).Age, seconds: max(leaderless, 0),
 	})
-}
-
-// estimate stands in for the survey of a member before 0.7.0, which reports only mean times.
-func (c *cluster) estimate(m Member) tally {
-	all, writes := m.Meters.Requests().Seconds, m.Meters.Writes
-	disk := min(writes.Seconds, writes.Count*m.Meters.sync()*(1+m.Meters.diskBusy()))
-	if m.Meters.databaseBehind() >= 2*significant {
-		disk = writes.Seconds
-	}
-	if busiest, pressure := c.worst(cpuPressure); pressure >= 1 {
-		_, why := busiest.Meters.CPU.Starved()
-		return tally{"fsync " + m.Name: disk, why + " " + busiest.Name: all - disk}
-	}
-	return tally{"fsync " + m.Name: disk, "network " + c.leader: min(all-disk, writes.Count*c.quorumWait())}
 }
 
 // matters reports whether a cause has made calls slow, or clients feel it, or it limits a load that could be higher.

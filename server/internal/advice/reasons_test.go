@@ -20,7 +20,7 @@ func checkReasons(t *testing.T, cases []adviceCase) {
 		for _, change := range c.changes {
 			change(members)
 		}
-		a := Advise(members, true).WithCommand(nil)
+		a := Advise(withVerdicts(members), true).WithCommand(nil)
 		got, text := string(a.Bottleneck), strings.Join(strings.Fields(a.Text()), " ")
 		if a.Bottleneck == Setting {
 			got = a.Setting + "=" + a.Recommended

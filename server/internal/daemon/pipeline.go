@@ -88,7 +88,7 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 	st.Slow = st.Slow[:min(len(st.Slow), slow)]
 	st.Raft.Commit, st.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()
 	st.Stalled, st.LowVolume = errorText(d.member.Stalled()), errorText(d.member.LowSpace())
-	st.AlarmMembers, st.Features, st.Ignored = m.alarmMembers(), d.features(), d.ignoredSettings()
+	st.AlarmMembers, st.Features = m.alarmMembers(), d.features()
 	view := d.member.View()
 	st.CompactRevision, st.AutoCompaction = view.KV.CompactRevision(), d.cfg.AutoCompactionRetention > 0 ||
 		d.cfg.AutoCompactionMode == config.ModeQuota

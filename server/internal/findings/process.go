@@ -7,8 +7,7 @@ import (
 	"sluice/internal/text"
 )
 
-// The daemon applies the rules in this file to itself. Older members report only the facts, which the reader then
-// judges by the same rules.
+// The daemon applies the rules in this file to itself.
 
 // Stalled reports why a member's disk does not respond, unless reason is empty.
 func Stalled(reason string) []condition.Condition {

@@ -44,13 +44,13 @@ type Process struct {
 func (p *Pipeline) SettingsChanged() { p.history.restart() }
 
 func (p *Pipeline) tuning(withKeys bool) *Tuning {
-	t := &Tuning{Settings: map[string]string{}}
+	t := &Tuning{Settings: map[string]string{}, Calls: new(p.history.calls(historyMax))}
 	t.Totals, t.Recent = p.history.report()
 	if up := p.history.uptime(); p.cfg.Restarted && up < historyMax*sampleEvery {
 		t.Restarted = up.Seconds()
 	}
 	if tracer := p.cfg.Tracer; tracer != nil {
-		t.Calls, t.Work, t.Acks = new(p.history.calls(historyMax)), tracer.HeaviestWork(), map[string]float64{}
+		t.Work, t.Acks = tracer.HeaviestWork(), map[string]float64{}
 		t.Traces, t.Election = p.exportedTraces(), tracer.LastElection()
 		if !withKeys {
 			t.Work.Prefix = ""
@@ -87,8 +87,7 @@ type Report struct {
 // Advise judges the interval since an earlier report of the same cluster, or the last minute if since is the zero
 // Report. The result has no command.
 func (r Report) Advise(since Report) Advice {
-	found, _ := r.Cluster.Assess()
-	a := advice.Advise(r.members(since), r.Cluster.Leader != "").WithCapacity(found)
+	a := advice.Advise(r.members(since), r.Cluster.Leader != "").WithCapacity(r.Cluster.Findings)
 	a.SlowestTrace = r.slowestTrace(since)
 	return a
 }
@@ -107,7 +106,7 @@ func (r Report) members(since Report) []advice.Member {
 			members[i].Host, members[i].User = mainSender(m.Figures.Clients)
 		}
 		t := r.Tuning[m.ID]
-		if t == nil {
+		if t == nil || t.Calls == nil {
 			continue
 		}
 		members[i].Settings, members[i].Ceilings, members[i].Meters = t.Settings, t.Ceilings, &t.Recent
@@ -115,9 +114,7 @@ func (r Report) members(since Report) []advice.Member {
 		members[i].Election, members[i].Restarted = t.Election, t.Restarted
 		if before := since.Tuning[m.ID]; before != nil && before.Instance == t.Instance { // else it has restarted
 			members[i].Meters, members[i].Restarted = new(t.Totals.Sub(before.Totals)), 0
-			if t.Calls != nil {
-				members[i].Calls = &members[i].Meters.Calls
-			}
+			members[i].Calls = &members[i].Meters.Calls
 			if t.Election.Age > members[i].Meters.Seconds {
 				members[i].Election = calls.Election{}
 			}

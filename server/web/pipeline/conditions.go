@@ -9,9 +9,6 @@ import (
 
 // conditions returns this member's lists: what its components report, and what the meters in f show.
 func (p *Pipeline) conditions(f *Figures) (found, notices []Finding) {
-	if p.cfg.Conditions == nil {
-		return nil, nil
-	}
 	name := ""
 	for _, k := range p.cfg.Members() {
 		if k.ID == p.cfg.Self {
@@ -19,7 +16,11 @@ func (p *Pipeline) conditions(f *Figures) (found, notices []Finding) {
 		}
 	}
 	leader, _ := p.cfg.Standing()
-	list := append(p.cfg.Conditions.List(), f.assessable().Conditions(leader == p.cfg.Self)...)
+	var list []condition.Condition
+	if p.cfg.Conditions != nil {
+		list = p.cfg.Conditions.List()
+	}
+	list = append(list, f.assessable().Conditions(leader == p.cfg.Self)...)
 	const samples = int(longWindow / sampleEvery)
 	list = append(list, findings.SlowCalls(p.history.calls(samples), p.history.calls(samples/2))...)
 	found = []Finding{}
@@ -44,7 +45,7 @@ func (p *Pipeline) localFindings() []Finding {
 		c.Members = append(c.Members, m)
 	}
 	p.addHealth(c)
-	found, _ := c.Assess()
+	found, _ := c.assess()
 	return found
 }
 

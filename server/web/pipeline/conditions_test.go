@@ -91,39 +91,18 @@ func TestTheGaugeFollowsTheFindingsWithoutAskingPeers(t *testing.T) {
 	}
 }
 
-// oldForm has every field in which members have reported a condition.
-const oldForm = `{"self": "1", "leader": "1", "health": {"voters": 1, "live": 1}, "members": [{
-	"id": "1", "name": "m1", "reach": "live",
-	"health": {"state": "healthy", "mismatch": true, "defrag_postponed": true, "compacted_early": true,
-		"scrub": {"interval_s": 1}, "backup": {"interval_s": 1, "error": "denied"},
-		"archive": {"lag_s": 99, "problem": "cannot prune", "gap_before": 9}},
-	"figures": {"up_s": 9999, "stalled": "no disk", "capacity": {"low_volume": "1 B free"},
-		"ignored_settings": [{"source": "ETCD_X"}], "gates": [{"name": "waiting-max", "refused": 1}],
-		"watch": {"classes": [{"lag_revisions": 99999}]}, "quorum": {"worst_us": 1e6},
-		"mailboxes": [{"name": "apply", "depth": 64, "capacity": 64}],
-		"features": {"peer_url_mismatch": "x", "export_failing": true, "log_dropping": true,
-			"credentials": [{"file": "f", "failing": true}]}}}]}`
-
-func TestConditionsInTheOldFormAreShownOnce(t *testing.T) {
-	var c Cluster
-	if err := json.Unmarshal([]byte(oldForm), &c); err != nil {
-		t.Fatal(err)
+func TestMemberWithoutAListIsJudgedByItsAnnouncedHealth(t *testing.T) {
+	health := &MemberHealth{State: "healthy"}
+	c := Cluster{Self: "1", Leader: "1", Members: []Member{
+		{ID: "1", Reach: Live, Figures: &Figures{Conditions: []Finding{}}},
+		{ID: "2", Reach: Live, Figures: &Figures{}, Health: health},
+	}}
+	if found, _ := c.assess(); len(found) > 0 {
+		t.Errorf("a healthy member has the findings %+v", found)
 	}
-	found, _ := c.Assess()
-	want := "peer-url stalled full-mailbox mismatch volume early-compaction backup archive archive archive scrub " +
-		"defrag credential setting rejecting watchers telemetry telemetry slow"
-	if got := strings.Join(kinds(found), " "); got != want {
-		t.Errorf("got %s\nwant %s", got, want)
-	}
-	c.Members[0].Figures.Conditions = []Finding{{Kind: "listed"}}
-	found, _ = c.Assess()
-	if !slices.Equal(kinds(found), []string{"listed", "archive"}) {
-		t.Errorf("beside a list, only the archive's lag is judged; got %+v", found)
-	}
-	c.Members[0].Figures.Conditions, c.Health.Unknown = nil, 1
-	found, _ = c.Assess()
-	if slices.Contains(kinds(found), "scrub") {
-		t.Error("scrubs are overdue beside etcd")
+	health.Mismatch = true
+	if found, _ := c.assess(); !slices.Equal(kinds(found), []string{"mismatch"}) {
+		t.Errorf("got %+v, want a mismatch", found)
 	}
 }
 

@@ -21,7 +21,7 @@ type Cluster struct {
 	Advice  *Advice   `json:"advice,omitempty"` // from the last minute
 	Health  *Health   `json:"health,omitempty"`
 
-	Findings []Finding `json:"findings"`          // the most serious first; nil from an older member, see Assess
+	Findings []Finding `json:"findings"`          // the most serious first; nil from a member up to 0.2.0
 	Summary  string    `json:"summary,omitempty"` // of the load, if there are no findings
 	// Notices are events of the last day that need no repair, such as the replacement of a member.
 	Notices []Finding `json:"notices,omitempty"`
@@ -113,8 +113,7 @@ type Figures struct {
 	Load      *steps.Load `json:"load,omitempty"`
 	Latencies []uint64    `json:"latencies,omitempty"`
 
-	Ignored  []findings.IgnoredSetting `json:"ignored_settings,omitempty"`
-	Features *findings.Features        `json:"features,omitempty"`
+	Features *findings.Features `json:"features,omitempty"`
 
 	// Conditions are what the member has found about itself. They are nil from an older member.
 	Conditions []Finding `json:"conditions"`

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/condition/jobs"
 	"sluice/server/internal/findings"
 )
 
@@ -14,12 +15,8 @@ type Finding = findings.Finding
 // Alarm is one raised alarm, with its member.
 type Alarm = findings.Alarm
 
-// Assess returns the findings, the most serious first, and a summary of the load if there are none. It computes them
-// only if c has none, because it comes from an older member.
-func (c *Cluster) Assess() (found []Finding, summary string) {
-	if c.Findings != nil {
-		return c.Findings, c.Summary
-	}
+// assess returns the findings, the most serious first, and a summary of the load if there are none.
+func (c *Cluster) assess() (found []Finding, summary string) {
 	in := findings.Cluster{HasLeader: c.Leader != ""}
 	if c.Calls != nil {
 		in.Calls = c.Calls.Record
@@ -33,7 +30,7 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 			continue
 		}
 		// Alarms are replicated, so one member's list is complete.
-		in.Alarms, in.Endpoint, in.Revision = m.Figures.raised(), m.ClientURL, m.Figures.Store.Revision
+		in.Alarms, in.Endpoint, in.Revision = m.Figures.AlarmMembers, m.ClientURL, m.Figures.Store.Revision
 		if m.Figures.Capacity != nil {
 			in.CompactRevision = m.Figures.Capacity.CompactRevision
 		}
@@ -48,16 +45,16 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 	return found, summary
 }
 
-// raised returns the alarms. An older member reports only their types.
-func (f *Figures) raised() []Alarm {
-	if f.AlarmMembers != nil {
-		return f.AlarmMembers
+// announced returns the conditions that the health of a member shows without its own list.
+func (m Member) announced(c *Cluster) []condition.Condition {
+	if m.Health == nil {
+		return nil
 	}
-	var alarms []Alarm
-	for _, name := range f.Alarms {
-		alarms = append(alarms, Alarm{Type: name})
+	list := jobs.Mismatch(m.Health.Mismatch)
+	if a := m.Health.Archive; a != nil {
+		list = append(list, jobs.Archive(a.Problem, a.GapBefore, c.Leader != "")...)
 	}
-	return alarms
+	return list
 }
 
 func (m Member) assessable(c *Cluster) findings.Member {
@@ -81,7 +78,7 @@ func (m Member) assessable(c *Cluster) findings.Member {
 		out.Figures = m.Figures.assessable()
 	}
 	if out.Figures == nil || m.Figures.Conditions == nil {
-		out.Conditions = condition.About(m.ID, m.Name, m.inOldForm(c)...)
+		out.Conditions = condition.About(m.ID, m.Name, m.announced(c)...)
 		return out
 	}
 	for _, own := range m.Figures.Conditions {

@@ -51,18 +51,3 @@ func TestDisconnectedMemberIsNotTakenForEtcd(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 }
-
-func TestOutputOfAnOlderMemberIsAssessed(t *testing.T) {
-	alarmed := &Figures{Alarms: []string{"NOSPACE", "NOSPACE"}, Mailboxes: []Mailbox{{Name: "watch", Oldest: 9e6}}}
-	c := &Cluster{Self: "1", Leader: "1", Members: []Member{
-		{ID: "1", Reach: Live, Figures: alarmed}, {ID: "2", Reach: Live, Figures: alarmed},
-		{ID: "3", Reach: Foreign, Health: &MemberHealth{State: "unreachable"}},
-	}}
-	found, _ := c.Assess()
-	if len(found) != 2 || found[0].Text != "3 is not connected." || !strings.HasPrefix(found[1].Text, "Alarm NOSPACE") {
-		t.Errorf("%+v", found)
-	}
-	if a := (Report{Cluster: c}).Advise(Report{}); a.Bottleneck != advice.Alarm {
-		t.Errorf("%+v", a)
-	}
-}

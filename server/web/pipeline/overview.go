@@ -45,7 +45,7 @@ func (c *Cluster) headline() string {
 		return ""
 	}
 	if !advice.AllClear(*c.Advice) {
-		return advice.Headline(*c.Advice)
+		return c.Advice.Headline
 	}
 	return advice.FirstSentence(c.Summary)
 }

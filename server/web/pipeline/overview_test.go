@@ -43,7 +43,7 @@ func TestMeanRequestLeavesOutOldFigures(t *testing.T) {
 
 func TestHeadlineIsOneSentence(t *testing.T) {
 	const load = "1.5k writes and 2 reads per second."
-	disk := &Advice{Bottleneck: advice.Disk, Summary: "The disk of m1 is the limit. Replace it."}
+	disk := &Advice{Bottleneck: advice.Disk, Headline: "The disk of m1 is the limit."}
 	idle, clients := &Advice{Bottleneck: advice.Idle, Summary: "No."}, &Advice{Bottleneck: advice.Clients, Summary: "No."}
 	for want, c := range map[string]Cluster{
 		"The disk of m1 is the limit.": {Advice: disk, Summary: load},

@@ -66,7 +66,6 @@ type State struct {
 	AutoCompaction  bool   // this member compacts while it leads
 	LowVolume       string // describes a volume that is down to its reserve
 
-	Ignored  []findings.IgnoredSetting
 	Features *findings.Features // the caller takes ownership
 }
 
@@ -98,7 +97,7 @@ type Config struct {
 	Process   func() Process
 	// Health returns the health of the cluster, and of its members by ID. Job.Age is filled in afterwards.
 	Health func() (Health, map[uint64]MemberHealth)
-	// Conditions has those of the member's components. Without it, State and Health are judged as an older member's.
+	// Conditions has those of the member's components. It may be nil.
 	Conditions *condition.Set
 	// Tracer has the record of the clients' calls. Without it, the advice sees only the mean times of unary calls.
 	Tracer *tracing.Tracer
@@ -205,7 +204,7 @@ func (p *Pipeline) measure() *Figures {
 		Alarms: st.Alarms, Stalled: st.Stalled, Clients: st.Clients, Slow: st.Slow, Watch: p.watch(),
 	}
 	f.Memory, f.Build, f.AlarmMembers, f.Capacity = st.Memory, p.cfg.Build, st.AlarmMembers, p.capacity(st)
-	f.Ignored, f.Features = st.Ignored, st.Features
+	f.Features = st.Features
 	f.Raft.Backlog = metrics.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
 	p.sampler.meters(f)
 	if p.cfg.Settings != nil {
@@ -293,7 +292,7 @@ func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Rep
 		c.Calls.Record, c.Calls.Text = advice.Experience(members)
 		c.Calls.Restarted = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Restarted > 0 })
 	}
-	c.Findings, c.Summary = c.Assess()
+	c.Findings, c.Summary = c.assess()
 	c.Advice = new(p.pageAdvice(r))
 	c.Headline, c.MeanRequest = c.headline(), c.meanRequest()
 	return r

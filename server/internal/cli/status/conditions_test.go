@@ -16,31 +16,40 @@ import (
 	"sluice/runtime/longtest"
 )
 
-func TestOlderMembersAndCommandsShareTheFindings(t *testing.T) {
+func TestHealthyClusterWithAnOlderMemberHasNoFinding(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, release := range process.NeedReleases(t)[2:] { // the first two have no findings
+	for _, release := range process.NeedReleases(t) {
 		c := newCluster(t, []string{testkit.Sluice(t), release, testkit.Sluice(t)})
-		current, older := c.Members[0], c.Members[1]
 		must(t, c.Start(t.Context()))
-		both := []string{"status", "--endpoint", current.Client + "," + older.Client}
-		await(t, both, 0, `\nOK: `)
-
-		for _, d := range []*process.Daemon{current, older} {
-			d.Kill()
-			d.Extra = append(d.Extra, "--volume-reserve-bytes=1000000GiB")
-			must(t, d.Spawn())
-		}
-		low := []string{`m1 is running out of disk space`, `m2 is running out of disk space`}
-		await(t, statusOf(older), 1, low...)
-		if out := await(t, both, 1, low...); strings.Count(out, "is running out") != 2 {
-			t.Errorf("a finding is repeated:\n%s", out)
-		}
-		out, _ := exec.CommandContext(t.Context(), release, statusOf(current)...).CombinedOutput() // its status is 1
-		if strings.Count(string(out), "is running out") != 2 {
-			t.Errorf("the older command prints:\n%s", out)
-		}
+		await(t, []string{"status", "--endpoint", c.Members[0].Client + "," + c.Members[1].Client}, 0, `\nOK: `)
 		c.Kill()
+	}
+}
+
+func TestMembersAndCommandsOfTheLatestReleaseShareTheFindings(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	release := process.NeedLatestRelease(t)
+	c := newCluster(t, []string{testkit.Sluice(t), release, testkit.Sluice(t)})
+	current, older := c.Members[0], c.Members[1]
+	must(t, c.Start(t.Context()))
+	both := []string{"status", "--endpoint", current.Client + "," + older.Client}
+	await(t, both, 0, `\nOK: `)
+
+	for _, d := range []*process.Daemon{current, older} {
+		d.Kill()
+		d.Extra = append(d.Extra, "--volume-reserve-bytes=1000000GiB")
+		must(t, d.Spawn())
+	}
+	low := []string{`m1 is running out of disk space`, `m2 is running out of disk space`}
+	await(t, statusOf(older), 1, low...)
+	if out := await(t, both, 1, low...); strings.Count(out, "is running out") != 2 {
+		t.Errorf("a finding is repeated:\n%s", out)
+	}
+	out, _ := exec.CommandContext(t.Context(), release, statusOf(current)...).CombinedOutput() // its status is 1
+	if strings.Count(string(out), "is running out") != 2 {
+		t.Errorf("the older command prints:\n%s", out)
 	}
 }
 

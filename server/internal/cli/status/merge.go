@@ -31,12 +31,6 @@ func merge(responses []response) *pipeline.Cluster {
 	}
 	first := responses[i]
 	c := first.report.Cluster
-	for i := range c.Members { // an older member lists the client URLs only here
-		if m, urls := &c.Members[i], first.report.ClientURLs[c.Members[i].ID]; m.ClientURL == "" && len(urls) > 0 {
-			m.ClientURL = redact.Text(urls[0])
-		}
-	}
-	c.Findings, c.Summary = c.Assess()
 	var list []condition.Condition
 	for _, f := range c.Findings {
 		list = append(list, condition.Condition(f))

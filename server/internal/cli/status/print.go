@@ -240,8 +240,8 @@ func findingsText(c *pipeline.Cluster) string {
 		blocks = append(blocks, paragraph("", "  ", c.Calls.Text))
 	}
 	out := strings.Join(blocks, "\n")
-	if c.Advice != nil && !advice.AllClear(*c.Advice) && advice.Headline(*c.Advice) != "" {
-		out += paragraph("Advice: ", "  ", advice.Headline(*c.Advice))
+	if c.Advice != nil && !advice.AllClear(*c.Advice) && c.Advice.Headline != "" {
+		out += paragraph("Advice: ", "  ", c.Advice.Headline)
 	}
 	return out
 }

@@ -176,13 +176,13 @@ func TestEtcdAndOlderMembersAreShown(t *testing.T) {
 	etcd.Extra = append(etcd.Extra, "--quota-backend-bytes=1000000")
 	must(t, c.Start(t.Context()))
 	await(t, statusOf(current), 0, `m2 .* sluice-0`, `m3 .* unknown +etcd-3\.7\.4`, `m2 .* 2 GiB`)
-	await(t, statusOf(older), 0, `as m2 sees it`, `m1 .* sluice-0`, `\nOK: `)
+	await(t, statusOf(older), 1, `may be etcd or an older Sluice`)
 	await(t, statusOf(etcd), 1, `may be etcd`)
-	await(t, []string{"status", "--endpoint", etcd.Client + "," + current.Client}, 0, `as m1 sees it`)
+	await(t, []string{"status", "--endpoint", etcd.Client + "," + older.Client + "," + current.Client}, 0,
+		`as m1 sees it`, `\nOK: `)
 
 	fill(t, etcd, 1<<40)
 	await(t, statusOf(current), 1, `NOSPACE is raised for m3\.`, `etcdctl compact`)
-	await(t, statusOf(older), 1, `NOSPACE is raised\.`, `ETCDCTL_ENDPOINTS=`+older.Client)
 }
 
 func TestStatusNeedsRootWithAuthentication(t *testing.T) {

@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -71,9 +72,8 @@ const grace, waitMin = 500 * time.Millisecond, 3500 * time.Millisecond
 var errTooLate = errors.New("it has not responded, although another endpoint has")
 
 func missesAMember(c *pipeline.Cluster) bool {
-	found, _ := c.Assess()
 	return c.Leader != "" &&
-		slices.ContainsFunc(found, func(f pipeline.Finding) bool { return f.Kind == condition.Unreachable })
+		slices.ContainsFunc(c.Findings, func(f pipeline.Finding) bool { return f.Kind == condition.Unreachable })
 }
 
 func (s *source) askAll(ctx context.Context) []response {
@@ -102,6 +102,9 @@ func (s *source) askAll(ctx context.Context) []response {
 func ask(ctx context.Context, client *adminclient.Client) response {
 	r := response{endpoint: redact.Text(strings.Join(client.Target.Endpoints, "")), host: client.Used.Host()}
 	r.report, r.err = client.Cluster(ctx)
+	if r.err == nil && r.report.Cluster.Findings == nil { // showing no findings would call its cluster healthy
+		r.report, r.err = nil, fmt.Errorf("%s: the status is %w", r.host, adminclient.ErrUnsupported)
+	}
 	if r.err == nil {
 		r.cluster, r.self = r.report.Cluster.ID, r.report.Cluster.Self
 	} else if !client.Used.Socket && isWorkingProxy(ctx, client) {
