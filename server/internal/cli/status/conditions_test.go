@@ -16,11 +16,20 @@ import (
 	"sluice/runtime/longtest"
 )
 
+// besideRelease returns a cluster whose second member runs release. The others have its default for a shared setting.
+func besideRelease(t *testing.T, release string) *process.Cluster {
+	c := newCluster(t, []string{testkit.Sluice(t), release, testkit.Sluice(t)})
+	for _, d := range []*process.Daemon{c.Members[0], c.Members[2]} {
+		d.Extra = append(d.Extra, "--auth-recheck-watches=false")
+	}
+	return c
+}
+
 func TestHealthyClusterWithAnOlderMemberHasNoFinding(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	for _, release := range process.NeedReleases(t) {
-		c := newCluster(t, []string{testkit.Sluice(t), release, testkit.Sluice(t)})
+		c := besideRelease(t, release)
 		must(t, c.Start(t.Context()))
 		await(t, []string{"status", "--endpoint", c.Members[0].Client + "," + c.Members[1].Client}, 0, `\nOK: `)
 		c.Kill()
@@ -31,7 +40,7 @@ func TestMembersAndCommandsOfTheLatestReleaseShareTheFindings(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	release := process.NeedLatestRelease(t)
-	c := newCluster(t, []string{testkit.Sluice(t), release, testkit.Sluice(t)})
+	c := besideRelease(t, release)
 	current, older := c.Members[0], c.Members[1]
 	must(t, c.Start(t.Context()))
 	both := []string{"status", "--endpoint", current.Client + "," + older.Client}
