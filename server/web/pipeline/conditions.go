@@ -45,7 +45,7 @@ func (p *Pipeline) localFindings() []Finding {
 		c.Members = append(c.Members, m)
 	}
 	p.addHealth(c)
-	found, _ := c.assess()
+	found, _ := c.Assess()
 	return found
 }
 

@@ -97,11 +97,11 @@ func TestMemberWithoutAListIsJudgedByItsAnnouncedHealth(t *testing.T) {
 		{ID: "1", Reach: Live, Figures: &Figures{Conditions: []Finding{}}},
 		{ID: "2", Reach: Live, Figures: &Figures{}, Health: health},
 	}}
-	if found, _ := c.assess(); len(found) > 0 {
+	if found, _ := c.Assess(); len(found) > 0 {
 		t.Errorf("a healthy member has the findings %+v", found)
 	}
 	health.Mismatch = true
-	if found, _ := c.assess(); !slices.Equal(kinds(found), []string{"mismatch"}) {
+	if found, _ := c.Assess(); !slices.Equal(kinds(found), []string{"mismatch"}) {
 		t.Errorf("got %+v, want a mismatch", found)
 	}
 }

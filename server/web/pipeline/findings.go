@@ -15,8 +15,8 @@ type Finding = findings.Finding
 // Alarm is one raised alarm, with its member.
 type Alarm = findings.Alarm
 
-// assess returns the findings, the most serious first, and a summary of the load if there are none.
-func (c *Cluster) assess() (found []Finding, summary string) {
+// Assess returns the findings, the most serious first, and a summary of the load if there are none.
+func (c *Cluster) Assess() (found []Finding, summary string) {
 	in := findings.Cluster{HasLeader: c.Leader != ""}
 	if c.Calls != nil {
 		in.Calls = c.Calls.Record

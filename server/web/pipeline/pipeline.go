@@ -292,7 +292,7 @@ func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Rep
 		c.Calls.Record, c.Calls.Text = advice.Experience(members)
 		c.Calls.Restarted = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Restarted > 0 })
 	}
-	c.Findings, c.Summary = c.assess()
+	c.Findings, c.Summary = c.Assess()
 	c.Advice = new(p.pageAdvice(r))
 	c.Headline, c.MeanRequest = c.headline(), c.meanRequest()
 	return r

@@ -31,7 +31,13 @@ func member(t *testing.T, next func() *pipeline.Cluster) string {
 func reporter(t *testing.T, next func() admin.Cluster) string {
 	t.Helper()
 	return serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		if err := json.NewEncoder(w).Encode(next()); err != nil {
+		report := next()
+		if report.Cluster != nil {
+			c := *report.Cluster
+			c.Findings, c.Summary = c.Assess()
+			report.Cluster = &c
+		}
+		if err := json.NewEncoder(w).Encode(report); err != nil {
 			t.Error(err)
 		}
 	})
