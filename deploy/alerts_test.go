@@ -10,10 +10,10 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/internal/gates"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 )
 
 // eachAlert has a quiet and a firing case for every alert.
@@ -23,7 +23,7 @@ func TestAlertsFireOnlyWhenTheyShould(t *testing.T) {
 	external.Need(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "alerts_test.yaml", eachAlert).CombinedOutput()
 	if err != nil {

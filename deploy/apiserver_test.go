@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -47,7 +48,7 @@ func startAPIServer(t *testing.T, dir string, flags ...string) *process.APIServe
 	t.Helper()
 	program, err := process.KubeAPIServer()
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	store := testkit.StartMember(t)
 	api, err := process.NewAPIServer(program, dir, store, flags...)

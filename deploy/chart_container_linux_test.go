@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/text"
 )
 
@@ -192,7 +193,7 @@ func (k *kubelet) resolve(p *runningPod, text string) string {
 
 func (k *kubelet) address(podAndPort string) string {
 	if k.addresses[podAndPort] == "" {
-		k.addresses[podAndPort] = process.NeedAddress(k.t)
+		k.addresses[podAndPort] = need.Address(k.t)
 		entry := strings.Replace(podAndPort, ":", ".svc:", 1) + " " + k.addresses[podAndPort] + "\n"
 		write(k.t, filepath.Join(k.root, "hosts", podAndPort), entry) // for testdata/kubectl
 	}

@@ -28,7 +28,7 @@ func startControlPlane(t *testing.T) controlPlane {
 	must(t, err)
 	start := func(name, variable string, flags ...string) {
 		program := cmp.Or(os.Getenv(variable), filepath.Join(filepath.Dir(apiServer), name))
-		need(t, program)
+		needTools(t, program)
 		d, err := api.Component(program, append(flags, "--leader-elect=false")...)
 		must(t, err)
 		must(t, d.Spawn())

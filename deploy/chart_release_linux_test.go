@@ -25,7 +25,7 @@ const (
 func TestChartReleases(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	need(t, "helm", "kubectl", "bash", "git")
+	needTools(t, "helm", "kubectl", "bash", "git")
 	c := startControlPlane(t)
 	must(t, create(c.api, "/api/v1/namespaces", restrictedNamespace))
 	wantAccepted(t, c.api, "-f", allValues)

@@ -13,9 +13,10 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 )
 
@@ -45,11 +46,11 @@ func newChartUser(t *testing.T, c controlPlane, namespace, deploy string, manual
 		controlPlane: c, t: t, namespace: namespace, root: t.TempDir(),
 		addresses: map[string]string{}, pods: map[string]*runningPod{},
 		programs: map[string]string{
-			"sluice": testkit.Sluice(t), "etcdctl": process.NeedOracle(t).Etcdctl,
-			"sluice localhost/sluice:older": process.NeedReleases(t)[firstChartRelease()],
+			"sluice": testkit.Sluice(t), "etcdctl": need.Oracle(t).Etcdctl,
+			"sluice localhost/sluice:older": need.Releases(t)[firstChartRelease()],
 		},
 	}
-	k.programs["sluice localhost/sluice:"+releases.Latest().Version] = process.NeedLatestRelease(t)
+	k.programs["sluice localhost/sluice:"+releases.Latest().Version] = need.LatestRelease(t)
 	var running sync.WaitGroup
 	running.Go(k.run)
 	t.Cleanup(running.Wait)
@@ -213,7 +214,7 @@ func (u chartUser) claim(name, accessMode string) string {
 // createSecrets creates those of secureValues.
 func (u chartUser) createSecrets() {
 	for _, name := range []string{"client", "peer"} {
-		ca := process.NewCA(u.t, name)
+		ca := pki.NewCA(u.t, name)
 		own := ca.Issue(u.t, "member")
 		for key, pem := range map[string][]byte{"ca.crt": ca.CertPEM, "tls.crt": own.CertPEM, "tls.key": own.KeyPEM} {
 			write(u.t, filepath.Join(u.root, name, key), string(pem))

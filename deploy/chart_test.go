@@ -44,7 +44,7 @@ var noCluster = []string{"KUBECONFIG=" + os.DevNull}
 
 func render(t *testing.T, args ...string) string {
 	t.Helper()
-	need(t, "helm")
+	needTools(t, "helm")
 	args = append([]string{"template", "sluice", "chart", "-n", namespace, withImage}, args...)
 	return strings.TrimPrefix(run(t, ".", noCluster, "helm", args...), "---\n") + "\n"
 }
@@ -185,7 +185,7 @@ func TestChartLeavesAChosenStateAlone(t *testing.T) {
 
 // renderSubchart renders the release app of a parent chart with these values of its own.
 func renderSubchart(t *testing.T, values string) string {
-	need(t, "helm")
+	needTools(t, "helm")
 	parent := t.TempDir()
 	testkit.Check(t, os.CopyFS(filepath.Join(parent, "charts/sluice"), os.DirFS("chart")))
 	testkit.Check(t, os.WriteFile(filepath.Join(parent, "Chart.yaml"),
@@ -210,14 +210,14 @@ func TestParentChartRemovesDefaultsWithEmptyValues(t *testing.T) {
 }
 
 func TestChartPassesLint(t *testing.T) {
-	need(t, "helm")
+	needTools(t, "helm")
 	for _, values := range []string{"chart/values.yaml", allValues} {
 		run(t, ".", noCluster, "helm", "lint", "--strict", "chart", withImage, "-f", values)
 	}
 }
 
 func TestChartRefusesMistakenValues(t *testing.T) {
-	need(t, "helm")
+	needTools(t, "helm")
 	for value, want := range map[string]string{
 		"replicas=3":                             "'replicas' not allowed",
 		"replicaCount=2":                         "one of 1, 3, 5",
@@ -263,7 +263,7 @@ func TestChartValuesBecomeSettings(t *testing.T) {
 }
 
 func TestChartAlertsFollowTheOperatorsJob(t *testing.T) {
-	need(t, "promtool")
+	needTools(t, "promtool")
 	var rule struct{ Spec json.RawMessage }
 	text := parseManifest(t, render(t, "-f", allValues)).object("PrometheusRule").text
 	testkit.Check(t, yaml.Unmarshal([]byte(text), &rule))
@@ -280,7 +280,7 @@ func TestChartAlertsFollowTheOperatorsJob(t *testing.T) {
 
 // The operator adds the label pod, with which the alerts would compare each member only with itself.
 func TestChartTargetsDifferOnlyInTheirInstance(t *testing.T) {
-	need(t, "promtool")
+	needTools(t, "promtool")
 	var monitor struct {
 		Spec struct {
 			PodMetricsEndpoints []struct{ Relabelings json.RawMessage }

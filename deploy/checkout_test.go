@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 )
 
 // run runs a program in dir, with further environment variables, and returns its stdout and stderr.
@@ -24,13 +24,13 @@ func run(t *testing.T, dir string, environ []string, name string, args ...string
 	return strings.TrimSpace(string(out))
 }
 
-// need skips the test if a program is not installed.
-func need(t *testing.T, programs ...string) {
+// needTools skips the test if a program is not installed.
+func needTools(t *testing.T, programs ...string) {
 	t.Helper()
 	external.Need(t)
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		}
 	}
 }
@@ -49,7 +49,7 @@ var buildEnviron = []string{"CGO_ENABLED=0", "GOFLAGS=-trimpath -ldflags=-s"}
 // repository's URL and the abbreviated commit.
 func publishWorkingTree(t *testing.T) (url, commit string) {
 	t.Helper()
-	need(t, "git")
+	needTools(t, "git")
 	origin := t.TempDir()
 	git := func(args ...string) string {
 		t.Helper()
@@ -64,7 +64,7 @@ func publishWorkingTree(t *testing.T) (url, commit string) {
 // buildRelease runs the release command in a clone, verifies the checksums, and returns the output directory.
 func buildRelease(t *testing.T, clone string, args ...string) string {
 	t.Helper()
-	need(t, "sha256sum")
+	needTools(t, "sha256sum")
 	dist := t.TempDir()
 	run(t, clone, buildEnviron, "go", append([]string{"run", "./deploy/release", "-out", dist}, args...)...)
 	files, err := os.ReadDir(dist)

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 )
 
 var grafanaVariables = strings.NewReplacer(
@@ -44,7 +44,7 @@ func TestDashboardQueriesEvaluate(t *testing.T) {
 	external.Need(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	want := map[string]string{ // by panel; the others have no input
 		"Fullest mailbox": `{labels: '{mailbox="b"}', value: 0.5}`,

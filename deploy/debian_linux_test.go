@@ -15,7 +15,7 @@ var _ = flag.Bool("deb", false, "build the Debian package and install it in a te
 
 // Installs, upgrades, removes and purges the package with dpkg --root, which leaves the machine itself unchanged.
 func TestDebianPackageKeepsDataAndSettings(t *testing.T) {
-	need(t, "dpkg", "systemd-sysusers")
+	needTools(t, "dpkg", "systemd-sysusers")
 	old, upgrade := twoPackages(t)
 	root := t.TempDir()
 	dpkg := func(args ...string) string {

@@ -60,7 +60,7 @@ func checkImages(t *testing.T, clone string) (standInRoot string) {
 
 // The programs and the engine are stand-ins. The engine prints its arguments and lists the image's files.
 func TestImageFromAnArchiveMatchesTheContainerfile(t *testing.T) {
-	need(t, "bash", "tar")
+	needTools(t, "bash", "tar")
 	dir := t.TempDir()
 	write(t, dir+"/deploy/image.sh", string(read(t, "image.sh")))
 	for name, text := range map[string]string{

@@ -14,6 +14,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/server/config"
 )
@@ -23,11 +24,11 @@ import (
 // Nothing runs beside the README's commands, because their advice needs spare CPU time.
 func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	longtest.Only(t)
-	need(t, "bash", "tar")
-	etcdctl := process.NeedOracle(t).Etcdctl
+	needTools(t, "bash", "tar")
+	etcdctl := need.Oracle(t).Etcdctl
 	jaeger, err := process.JaegerProgram()
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	url, commit := publishWorkingTree(t)
 
@@ -46,7 +47,7 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	}
 
 	t.Run("chart", func(t *testing.T) {
-		need(t, "helm")
+		needTools(t, "helm")
 		out := run(t, dist, noCluster, "helm", "template", "./sluice-"+config.Own+".tgz", withImage)
 		wantText(t, "the packaged chart", out, "kind: StatefulSet", "helm.sh/chart: sluice-"+config.Own)
 	})
@@ -66,10 +67,10 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 func TestReleasedReadmeStillWorks(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	need(t, "bash")
+	needTools(t, "bash")
 	jaeger, err := process.JaegerProgram()
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	readme := testkit.ReleasedFile(t, releases.Latest(), "README.md")
 	url, _ := publishWorkingTree(t)

@@ -14,6 +14,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/server/config"
 )
 
@@ -35,7 +37,7 @@ func TestManualSaysWhichInstallersStepsAreRun(t *testing.T) {
 
 // followInstallers performs the steps of every installer with a built release, on loopback.
 func followInstallers(t *testing.T, release standIn) {
-	pki, ca := t.TempDir(), process.NewCA(t, "ca")
+	pki, ca := t.TempDir(), pki.NewCA(t, "ca")
 	own := ca.Issue(t, "member")
 	for name, text := range map[string][]byte{"ca": ca.CertPEM, "cert": own.CertPEM, "key": own.KeyPEM} {
 		write(t, filepath.Join(pki, name), string(text))
@@ -122,7 +124,7 @@ func (in *installation) newNode(name string) *node {
 	if in.plaintext {
 		scheme = "http://"
 	}
-	address := func() string { return process.NeedAddress(in.t) }
+	address := func() string { return need.Address(in.t) }
 	client, peer := scheme+address(), scheme+address()
 	return &node{installation: in, run: testkit.ShortDir(in.t), variables: map[string]string{
 		"NAME": name, "DATA": filepath.Join(in.t.TempDir(), "etcd"), "PKI": in.pki,

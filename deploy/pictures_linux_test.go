@@ -17,16 +17,17 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // .ci/pictures runs this test.
 func TestReadmeYieldsItsPictures(t *testing.T) {
-	need(t, "bash", "chromium")
+	needTools(t, "bash", "chromium")
 	jaeger, err := process.JaegerProgram()
 	testkit.Check(t, err)
 	bin := t.TempDir()
 	testkit.Check(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
-	testkit.Check(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
+	testkit.Check(t, os.Symlink(need.Oracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
 	if *pictures == "" {
 		followReadme(t, bin, jaeger, "../README.md", busyVariable+"=1")
 	} else {

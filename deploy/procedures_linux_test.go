@@ -61,7 +61,7 @@ func TestChangesRestartOneMemberAtATime(t *testing.T) {
 
 // loadCertificates follows the first step of turning on TLS, and returns the commands of the second.
 func loadCertificates(t *testing.T, c *supervised) string {
-	need(t, "openssl")
+	needTools(t, "openssl")
 	issue, _, _ := strings.Cut(commandsUnder(t, "production.md", "Create the certificates", 1)[0], "age-keygen")
 	c.run(c.home, issue)
 	steps := commandsUnder(t, "security.md", "Turning on TLS", 2)

@@ -17,6 +17,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -41,19 +42,19 @@ func newSite(t *testing.T) *site {
 	s, bin := &site{t: t, home: t.TempDir(), members: map[string]service{}}, t.TempDir()
 	s.path = bin + ":" + os.Getenv("PATH")
 	must(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
-	must(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
+	must(t, os.Symlink(need.Oracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
 	// The test starts the services itself.
 	must(t, os.WriteFile(filepath.Join(bin, "systemctl"), []byte("#!/bin/sh\n"), 0o700))
 	must(t, os.WriteFile(filepath.Join(s.home, "alerts.yaml"), read(t, "alerts.yaml"), 0o600))
 
 	for n := 1; n <= 3; n++ {
 		for port := 2379; port <= 2381; port++ {
-			s.replaced = append(s.replaced, fmt.Sprintf("10.0.0.%d:%d", n, port), process.NeedAddress(t))
+			s.replaced = append(s.replaced, fmt.Sprintf("10.0.0.%d:%d", n, port), need.Address(t))
 		}
 	}
 	uid := strconv.Itoa(os.Getuid())
 	s.replaced = append(s.replaced, "10.0.0.1", "127.0.0.1", "10.0.0.2", "127.0.0.1", "10.0.0.3", "127.0.0.1",
-		"localhost:9093", process.NeedAddress(t),
+		"localhost:9093", need.Address(t),
 		"YOUR_KEY_ID", process.S3AccessKey, "YOUR_SECRET", process.S3SecretKey,
 		"chown -R sluice", "chown -R "+uid, "chown prometheus", "chown "+uid)
 	return s
@@ -134,7 +135,7 @@ func (s *site) startMember(n int, naming, setup string) string {
 
 // startPrometheus sets Prometheus up, starts it and returns the address of its API.
 func (s *site) startPrometheus(setup string) string {
-	root, address := s.t.TempDir(), process.NeedAddress(s.t)
+	root, address := s.t.TempDir(), need.Address(s.t)
 	must(s.t, os.MkdirAll(root+"/etc/prometheus", 0o700))
 	s.run(root, setup)
 	s.serve(nil, "prometheus", "--config.file="+root+"/etc/prometheus/prometheus.yml",
@@ -170,9 +171,9 @@ func parseProduction(t *testing.T, page string) productionCommands {
 
 // startProduction follows the page until its three members run. It returns the root directory of each machine.
 func startProduction(t *testing.T, page productionCommands) (s *site, workstation string, members []string) {
-	need(t, "openssl", "age-keygen")
+	needTools(t, "openssl", "age-keygen")
 	s, workstation = newSite(t), t.TempDir()
-	s.replaced = append(s.replaced, "https://s3.example.com", process.NeedS3(t).Endpoint)
+	s.replaced = append(s.replaced, "https://s3.example.com", need.S3(t).Endpoint)
 	s.run(workstation, page.certificates)
 	for n := 1; n <= 3; n++ {
 		members = append(members, s.startMember(n, page.naming, page.setup))
@@ -187,7 +188,7 @@ func (p productionCommands) exports() string {
 
 func followProduction(t *testing.T, text string) {
 	page := parseProduction(t, text)
-	need(t, "prometheus", "promtool")
+	needTools(t, "prometheus", "promtool")
 	s, workstation, members := startProduction(t, page)
 	api := s.startPrometheus(page.monitoring)
 	s.run(workstation, page.users)

@@ -45,7 +45,7 @@ type supervised struct {
 }
 
 func startSupervised(t *testing.T) *supervised {
-	need(t, "bash", "curl")
+	needTools(t, "bash", "curl")
 	c := &supervised{site: newSite(t)}
 	settings := regexp.MustCompile(`(?m)^#(.*10\.0\.0\.1.*|.*=auto)`).
 		ReplaceAllString(string(read(t, "sluice.env")), "$1")

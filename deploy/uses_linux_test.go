@@ -22,6 +22,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // These variables pass paths from followReadme to its child process.
@@ -34,14 +35,14 @@ const busyVariable = "SLUICE_README_BUSY"
 // followReadme runs TestReadmeUses. The commands' PATH is bin, to which it adds etcd.
 func followReadme(t *testing.T, bin, jaeger, readme string, environ ...string) {
 	t.Helper()
-	must(t, os.Symlink(process.NeedOracle(t).Etcd, filepath.Join(bin, "etcd")))
+	must(t, os.Symlink(need.Oracle(t).Etcd, filepath.Join(bin, "etcd")))
 	runAsUser(t, "TestReadmeUses", bin, append(environ, jaegerVariable+"="+jaeger, readmeVariable+"="+readme))
 }
 
 // link adds an installed program to bin.
 func link(t *testing.T, bin, name string) {
 	t.Helper()
-	need(t, name)
+	needTools(t, name)
 	program, err := exec.LookPath(name)
 	must(t, err)
 	must(t, os.Symlink(program, filepath.Join(bin, name)))
@@ -51,7 +52,7 @@ func link(t *testing.T, bin, name string) {
 // reach a real cluster.
 func runAsUser(t *testing.T, test, bin string, environ []string) {
 	t.Helper()
-	need(t, "script")
+	needTools(t, "script")
 	link(t, bin, "mktemp")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.v", "-test.timeout=8m",
 		"-pictures="+*pictures)
@@ -65,11 +66,11 @@ func runAsUser(t *testing.T, test, bin string, environ []string) {
 	out, err := cmd.CombinedOutput()
 	switch {
 	case cmd.Process == nil:
-		process.SkipMissing(t, fmt.Errorf("create a network namespace: %w", err))
+		need.SkipMissing(t, fmt.Errorf("create a network namespace: %w", err))
 	case err != nil:
 		t.Fatalf("%v\n%s", err, out)
 	case !strings.Contains(string(out), "--- PASS: "+test):
-		process.SkipMissing(t, errors.New(string(out)))
+		need.SkipMissing(t, errors.New(string(out)))
 	}
 	t.Logf("%s", out)
 }
@@ -81,7 +82,7 @@ func newUser(t *testing.T) *user {
 		t.Fatalf("not in a new network namespace: %v %v", interfaces, err)
 	}
 	if err := enableLoopback(); err != nil {
-		process.SkipMissing(t, fmt.Errorf("enable the namespace's loopback interface: %w", err))
+		need.SkipMissing(t, fmt.Errorf("enable the namespace's loopback interface: %w", err))
 	}
 	return &user{t: t, home: t.TempDir(), temp: testkit.ShortDir(t), stopCluster: func() {}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -17,7 +18,7 @@ func TestPageInBrowser(t *testing.T) {
 	longtest.Only(t)
 	external.Need(t)
 	if _, err := exec.LookPath("chromium"); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 7*time.Minute)
 	defer cancel()

@@ -16,6 +16,7 @@ import (
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/saved"
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -57,7 +58,7 @@ func TestBenchStartsItsOwnMemberDespiteEndpointsInTheEnvironment(t *testing.T) {
 func TestBenchLoadsEtcdAndRemovesOnlyItsOwnData(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	d := startMember(t, process.NeedOracle(t).Etcd, "--max-txn-ops=10")
+	d := startMember(t, need.Oracle(t).Etcd, "--max-txn-ops=10")
 	unchanged := plant(t, connect(t, d), defaultPrefix)
 	page := filepath.Join(t.TempDir(), "report.html")
 	out := start(t, nil, "bench", "--endpoints", d.Client, "--ops", "50", "--report", page).finish(0)
@@ -76,7 +77,7 @@ func secured(t *testing.T) (d *process.Daemon, info transport.TLSInfo, root *cli
 	info, err := transport.SelfCert(zap.NewNop(), t.TempDir(), []string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
 	must(t, err)
 	info.TrustedCAFile = info.CertFile
-	d, err = process.New(process.NeedSluice(t), t.TempDir(), "--bcrypt-cost=4",
+	d, err = process.New(need.Sluice(t), t.TempDir(), "--bcrypt-cost=4",
 		"--cert-file="+info.CertFile, "--key-file="+info.KeyFile, "--trusted-ca-file="+info.CertFile)
 	must(t, err)
 	d.Client = strings.Replace(d.Client, "http:", "https:", 1)
@@ -131,7 +132,7 @@ func TestBenchUsesEtcdctlsTLSAndAuthFlags(t *testing.T) {
 
 func TestBenchCleansUpAfterAnInterruptOrAnError(t *testing.T) {
 	t.Parallel()
-	d := startMember(t, process.NeedSluice(t), "--max-request-bytes=8192")
+	d := startMember(t, need.Sluice(t), "--max-request-bytes=8192")
 	c := connect(t, d)
 	unchanged := plant(t, c, defaultPrefix)
 	p := start(t, nil, "bench", "--endpoints", d.Client, "--workload=kubernetes", "--ops=1000000", "--keys=1500")
@@ -157,7 +158,7 @@ func TestBenchCleansUpAfterAnInterruptOrAnError(t *testing.T) {
 func TestBenchRefusesEndpointsOfDifferentClusters(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	a, b := startMember(t, process.NeedSluice(t)), startMember(t, process.NeedSluice(t))
+	a, b := startMember(t, need.Sluice(t)), startMember(t, need.Sluice(t))
 	wantAll(t, start(t, nil, "bench", "--endpoints", a.Client+","+b.Client).finish(1), "different clusters")
 }
 
@@ -175,7 +176,7 @@ func TestCompareEndsWithRatios(t *testing.T) {
 	t.Parallel()
 	earlier, err := filepath.Abs("testdata/compare.json")
 	must(t, err)
-	out := start(t, []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)},
+	out := start(t, []string{"SLUICE_ETCD=" + filepath.Dir(need.Oracle(t).Etcd)},
 		"./bench", "compare", "-only", "W1", "-headline", "-quick", "-ops", "20", "-against", earlier).finish(0)
 	wantAll(t, out, "put-latency: put 256 B, 1x1, stock client metric before now")
 	if !regexp.MustCompile(`peak memory put-latency 1( \(?[\d.]+\)?){5}$`).MatchString(out) ||

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func TestTimedRunPrintsEachSecondAndEndsWithOneScreen(t *testing.T) {
@@ -25,7 +25,7 @@ func TestTimedRunPrintsEachSecondAndEndsWithOneScreen(t *testing.T) {
 func TestTimedRunEndsBeforeTheDatabaseQuota(t *testing.T) {
 	t.Parallel()
 	const quota = "--quota-backend-bytes=16777216"
-	d := startMember(t, process.NeedSluice(t), quota)
+	d := startMember(t, need.Sluice(t), quota)
 	unchanged := plant(t, connect(t, d), defaultPrefix)
 	for _, target := range []string{"--endpoints=" + d.Client, "--sluice-flags=" + quota} {
 		p := start(t, nil, "bench", target, "--workload=put", "--duration=1h", "--size=30000")

@@ -13,7 +13,7 @@ import (
 
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/measure"
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -46,7 +46,7 @@ func TestFleetRunsEveryPhase(t *testing.T) {
 }
 
 func TestFleetCompactsARunningClusterOnlyOnRequest(t *testing.T) {
-	d := startMember(t, process.NeedSluice(t), "--max-txn-ops=40")
+	d := startMember(t, need.Sluice(t), "--max-txn-ops=40")
 	c := connect(t, d)
 	check := plant(t, c, "/sluice-bench/")
 	wantAll(t, startFleet(t, "--nodes", "20", "--endpoints", d.Client).finish(0), "--compact allows it")

@@ -11,13 +11,13 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // The requests' timeout is longer than the test's patience, so only the interrupt can end them.
 func TestInterruptEndsARunWhoseClusterDoesNotRespond(t *testing.T) {
 	t.Parallel()
-	d := startMember(t, process.NeedSluice(t))
+	d := startMember(t, need.Sluice(t))
 	p := start(t, nil, "bench", "--endpoints", d.Client, "--workload=put", "--duration=1h", "--rate=100",
 		"--command-timeout=1h")
 	p.await("the first second", func() bool { return strings.Contains(p.stderr.String(), "p99") })
@@ -30,7 +30,7 @@ func TestInterruptEndsARunWhoseClusterDoesNotRespond(t *testing.T) {
 
 func TestInterruptedFleetPrintsThePhasesThatHaveEnded(t *testing.T) {
 	t.Parallel()
-	d := startMember(t, process.NeedSluice(t))
+	d := startMember(t, need.Sluice(t))
 	c := connect(t, d)
 	p := start(t, nil, "bench", "--endpoints", d.Client, "--workload=fleet", "--nodes=20", "--period=5m")
 	p.await("the steady phase", func() bool { return hasUpdatedKey(t, c) })
@@ -51,7 +51,7 @@ func hasUpdatedKey(t *testing.T, c *clientv3.Client) bool {
 }
 
 func TestFleetComparisonNamesBothServers(t *testing.T) {
-	d, saved := startMember(t, process.NeedSluice(t)), filepath.Join(t.TempDir(), "fleet.json")
+	d, saved := startMember(t, need.Sluice(t)), filepath.Join(t.TempDir(), "fleet.json")
 	args := []string{"--nodes=5", "--phases=steady", "--endpoints", d.Client}
 	startFleet(t, append(args, "--json", saved)...).finish(0)
 	wantAll(t, startFleet(t, append(args, "--against", saved)...).finish(0), "is from sluice-", "(before) to sluice-")

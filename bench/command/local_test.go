@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -42,7 +43,7 @@ func wantGone(t *testing.T, pids []int) {
 
 func TestLocalPrintsCommandsThatWorkAndIgnoresTheUsersEnvironment(t *testing.T) {
 	t.Parallel()
-	path := "PATH=" + filepath.Dir(process.NeedSluice(t)) + ":" + filepath.Dir(process.NeedOracle(t).Etcdctl)
+	path := "PATH=" + filepath.Dir(need.Sluice(t)) + ":" + filepath.Dir(need.Oracle(t).Etcdctl)
 	precious := t.TempDir()
 	p, pids := startLocal(t, []string{
 		path, "ETCD_DATA_DIR=" + precious, "ETCD_WAL_DIR=" + precious, "ETCD_CONFIG_FILE=" + precious + "/etcd.yaml",

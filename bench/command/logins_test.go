@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 var logins = flag.Int("logins", 8, "number of clients that log in at once; -v prints how long they take")
@@ -20,7 +21,7 @@ func TestSimultaneousLoginsAllSucceed(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	d, err := process.New(process.NeedSluice(t), t.TempDir())
+	d, err := process.New(need.Sluice(t), t.TempDir())
 	must(t, err)
 	defer d.Kill()
 	must(t, d.Start(ctx))

@@ -19,6 +19,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/ports"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -64,7 +65,7 @@ type program struct {
 
 func start(t *testing.T, env []string, args ...string) *program {
 	t.Helper()
-	sluice := process.NeedSluice(t)
+	sluice := need.Sluice(t)
 	// Unlike t.TempDir, this path is short enough for the members' sockets.
 	temp, err := os.MkdirTemp("", "t")
 	must(t, err)

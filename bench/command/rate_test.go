@@ -6,12 +6,12 @@ import (
 
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/saved"
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func TestPacedAPIServerWorkloadLeavesARunningClusterUnchanged(t *testing.T) {
 	t.Parallel()
-	d, file := startMember(t, process.NeedSluice(t)), filepath.Join(t.TempDir(), "stages.json")
+	d, file := startMember(t, need.Sluice(t)), filepath.Join(t.TempDir(), "stages.json")
 	unchanged := plant(t, connect(t, d), defaultPrefix)
 	out := start(t, nil, "bench", "--endpoints", d.Client, "--workload=apiserver", "--rate=100", "--ops=100",
 		"--json", file).finish(0)

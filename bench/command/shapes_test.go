@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
 func besideEtcd(t *testing.T, args string) string {
 	t.Helper()
-	env := []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)}
+	env := []string{"SLUICE_ETCD=" + filepath.Dir(need.Oracle(t).Etcd)}
 	return start(t, env, strings.Fields(args)...).finish(0)
 }
 
@@ -29,7 +29,7 @@ func TestShapesRunOnBothServers(t *testing.T) {
 func TestFailedShapeIsNotCountedAsUnmarked(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	env := []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)}
+	env := []string{"SLUICE_ETCD=" + filepath.Dir(need.Oracle(t).Etcd)}
 	out := start(t, env, "./bench", "shapes", "--only", "keys-hot", "--sluice-flags=--square").finish(1)
 	wantAll(t, out, "0 of 0 shapes marked; 1 could not be measured.", "member m1 exited")
 }

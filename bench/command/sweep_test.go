@@ -11,6 +11,7 @@ import (
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/saved"
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/server/tune"
 )
@@ -57,7 +58,7 @@ func TestSweepAddsTheDefaultAndReportsValuesThatFail(t *testing.T) {
 func TestSweepRestoresEachMembersOwnSettings(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	cluster, err := process.NewCluster(slices.Repeat([]string{process.NeedSluice(t)}, 3), t.TempDir(), false)
+	cluster, err := process.NewCluster(slices.Repeat([]string{need.Sluice(t)}, 3), t.TempDir(), false)
 	must(t, err)
 	original := []string{"100KiB", "200KiB", "512KiB"}
 	for i, d := range cluster.Members {

@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -21,9 +22,9 @@ func TestMain(m *testing.M) {
 func TestControlPlaneRollsOutDeployments(t *testing.T) {
 	longtest.Only(t)
 	if err := findKubernetes(kubernetesDir()); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
-	sluice := server{Server: probe.Server{Name: "Sluice", Program: process.NeedSluice(t)}}
+	sluice := server{Server: probe.Server{Name: "Sluice", Program: need.Sluice(t)}}
 	r, err := measure(t.Context(), sluice, controlPlane(kubernetesDir(), 3*time.Second))
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -65,7 +66,7 @@ func startCluster(t *testing.T, program string, size int, syncDelay time.Duratio
 	for _, m := range members {
 		end, err := m.StallSyncs(ctx, syncDelay)
 		if errors.Is(err, process.ErrCannotDelay) {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		}
 		check(t, err)
 		t.Cleanup(end)
@@ -93,7 +94,7 @@ func TestBurstWaitsAndIsNotRefused(t *testing.T) {
 				if size > 1 {
 					longtest.Only(t)
 				}
-				d := startCluster(t, process.NeedSluice(t), size, b.syncDelay,
+				d := startCluster(t, need.Sluice(t), size, b.syncDelay,
 					fmt.Sprintf("--memory-limit=%dMiB", b.limitMiB), "--election-timeout=3000")[size-1]
 				c := connect(t, d)
 				used := peakDuring(t, d, func() error {

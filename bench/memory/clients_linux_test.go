@@ -20,6 +20,7 @@ import (
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -130,7 +131,7 @@ func TestFloodOfWritesIsRefusedWithinTheLimit(t *testing.T) {
 
 func TestFloodOnEveryMemberStaysWithinTheLimit(t *testing.T) {
 	longtest.Only(t)
-	ctx, program := deadline(t), process.NeedSluice(t)
+	ctx, program := deadline(t), need.Sluice(t)
 	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, smallestLimit)
 	check(t, err)
 	defer cluster.Kill()
@@ -157,7 +158,7 @@ func TestFloodOnEveryMemberStaysWithinTheLimit(t *testing.T) {
 
 func TestTuningToZeroEndsTheRefusals(t *testing.T) {
 	d, _ := start(t, nil, smallestLimit)
-	tune := exec.CommandContext(deadline(t), process.NeedSluice(t), "tune", "--data-dir="+d.Dir,
+	tune := exec.CommandContext(deadline(t), need.Sluice(t), "tune", "--data-dir="+d.Dir,
 		"waiting-max=0", "waiting-bytes-max=0")
 	if out, err := tune.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -191,7 +192,7 @@ func TestAutomaticCompactionRunsWhileClientsAreRefused(t *testing.T) {
 // The largest request exceeds several of the queues that the smallest limit leaves.
 func TestLargestWritesReachEveryMemberUnderTheSmallestLimit(t *testing.T) {
 	longtest.Only(t)
-	ctx, program := deadline(t), process.NeedSluice(t)
+	ctx, program := deadline(t), need.Sluice(t)
 	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, smallestLimit,
 		"--waiting-bytes-max=10MiB") // admits four such writes at once
 	check(t, err)

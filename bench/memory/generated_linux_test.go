@@ -17,6 +17,7 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -62,7 +63,7 @@ func startTrial(t *testing.T, l load) *trial {
 	}
 	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
 	// The long election timeout keeps a busy machine from failing writes.
-	cluster, err := process.NewCluster(slices.Repeat([]string{process.NeedSluice(t)}, l.members()), dir, false,
+	cluster, err := process.NewCluster(slices.Repeat([]string{need.Sluice(t)}, l.members()), dir, false,
 		fmt.Sprintf("--memory-limit=%dMiB", l.limitMiB), "--enable-pprof", "--election-timeout=4000")
 	check(t, err)
 	t.Cleanup(cluster.Kill)

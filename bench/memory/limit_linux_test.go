@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/server/web/pipeline"
 )
@@ -33,7 +34,7 @@ func check(t *testing.T, err error) {
 
 func start(t *testing.T, env []string, flags ...string) (*process.Daemon, *clientv3.Client) {
 	t.Helper()
-	d, err := process.New(process.NeedSluice(t), t.TempDir(), flags...)
+	d, err := process.New(need.Sluice(t), t.TempDir(), flags...)
 	check(t, err)
 	d.Env = env
 	check(t, d.Start(t.Context()))
@@ -48,7 +49,7 @@ func TestStoreLargerThanTheLimitStaysWithinIt(t *testing.T) {
 	longtest.Only(t)
 	const limit = 96 << 20
 	s := shape{puts: 15_000, keys: 15_000, clients: 32, keyBytes: 24, valueBytes: 16_000}
-	peaks, err := measure(t.Context(), s, process.NeedSluice(t), []string{fmt.Sprint("--memory-limit=", limit)})
+	peaks, err := measure(t.Context(), s, need.Sluice(t), []string{fmt.Sprint("--memory-limit=", limit)})
 	check(t, err)
 	for _, p := range peaks {
 		if p.anonymous > limit {
@@ -126,7 +127,7 @@ func TestGoMemLimitSizesTheMemberButRefusesNothing(t *testing.T) {
 }
 
 func TestTooSmallLimitIsRejected(t *testing.T) {
-	d, err := process.New(process.NeedSluice(t), t.TempDir(), "--memory-limit=300")
+	d, err := process.New(need.Sluice(t), t.TempDir(), "--memory-limit=300")
 	check(t, err)
 	defer d.Kill()
 	if err := d.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "must be at least 64MiB") {
@@ -137,7 +138,7 @@ func TestTooSmallLimitIsRejected(t *testing.T) {
 // A backlog many times larger than the queues between the members must still reach a follower.
 func TestFollowerCatchesUpUnderTheSmallestLimit(t *testing.T) {
 	longtest.Only(t)
-	program := process.NeedSluice(t)
+	program := need.Sluice(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, "--memory-limit=64MiB")

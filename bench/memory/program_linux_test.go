@@ -5,13 +5,13 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // Code that can call a method by name, such as text/template, makes the linker keep all exported methods. That adds a
 // tenth to an idle member's resident memory. Build with -ldflags=-dumpdep and look for ReflectMethod to find the cause.
 func TestLinkerDropsUnusedMethods(t *testing.T) {
-	program, err := elf.Open(process.NeedSluice(t))
+	program, err := elf.Open(need.Sluice(t))
 	check(t, err)
 	defer func() { check(t, program.Close()) }()
 	symbols, err := program.Symbols()

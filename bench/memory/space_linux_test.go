@@ -21,6 +21,7 @@ import (
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -213,7 +214,7 @@ func (l spaceLoad) compact(t *testing.T, c *process.Cluster, filled, revision in
 // Both servers compact copies of the same data directories.
 func TestCompactionGrowsTheFileAtMost8MiBMoreThanEtcds(t *testing.T) {
 	longtest.Only(t)
-	etcd, sluice := process.NeedOracle(t).Etcd, process.NeedSluice(t)
+	etcd, sluice := need.Oracle(t).Etcd, need.Sluice(t)
 	for i := range *spaceSeeds {
 		l := generateSpaceLoad(*firstSpaceSeed + i)
 		t.Run(fmt.Sprint("seed ", l.seed), func(t *testing.T) {

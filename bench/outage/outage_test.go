@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -34,7 +35,7 @@ func command(t *testing.T, args ...string) (string, error) {
 
 func TestSafeguardsCauseNoOutageThatEtcdAvoids(t *testing.T) {
 	longtest.Only(t)
-	process.NeedOracle(t)
+	need.Oracle(t)
 	scenarios := []string{
 		"volume-nearly-full/follower/ends@default",
 		"sync-1200ms/all/ends@default",
@@ -44,14 +45,14 @@ func TestSafeguardsCauseNoOutageThatEtcdAvoids(t *testing.T) {
 		"directory-copied/all/restart@kubeadm",
 		"stopped/leader/ends@kubeadm",
 	}
-	out, err := command(t, "-program", process.NeedSluice(t), "-every-setting", "-pairs=0",
+	out, err := command(t, "-program", need.Sluice(t), "-every-setting", "-pairs=0",
 		"-parallel=6", "-run", strings.Join(scenarios, "|"))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	t.Log(out)
 	if _, reason, skipped := strings.Cut(out, "NOT RUN: "); skipped {
-		process.SkipMissing(t, errors.New(reason))
+		need.SkipMissing(t, errors.New(reason))
 	}
 	if want := fmt.Sprintf("\n%d scenarios:", len(scenarios)); !strings.Contains(out, want) {
 		t.Errorf("the output lacks %q", want)

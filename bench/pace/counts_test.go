@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func TestMain(m *testing.M) {
@@ -28,7 +29,7 @@ func must(t *testing.T, err error) {
 
 func start(t *testing.T, members int) (c *process.Cluster, leader *process.Daemon) {
 	t.Helper()
-	c, err := process.NewCluster(slices.Repeat([]string{process.NeedSluice(t)}, members), t.TempDir(), false)
+	c, err := process.NewCluster(slices.Repeat([]string{need.Sluice(t)}, members), t.TempDir(), false)
 	must(t, err)
 	t.Cleanup(c.Kill)
 	must(t, c.Start(t.Context()))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func TestMain(m *testing.M) {
@@ -18,14 +19,14 @@ func TestMain(m *testing.M) {
 
 // A daemon whose syncs are delayed takes that long for a put and is the process that is measured.
 func TestDelaySyncs(t *testing.T) {
-	program := process.NeedSluice(t)
+	program := need.Sluice(t)
 	d, err := process.New(program, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	const delay = 20 * time.Millisecond
 	if err := d.DelaySyncs(t.Context(), delay); errors.Is(err, process.ErrCannotDelay) {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	} else if err != nil {
 		t.Fatal(err)
 	}

@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func TestS3RestartsAtItsAddressAndRequiresASignature(t *testing.T) {
-	s := process.NeedS3(t)
+	s := need.S3(t)
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	s.Kill()
 	if _, err := client.Get(s.Endpoint); err == nil {

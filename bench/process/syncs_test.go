@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 )
 
 func TestControlledSyncsAreDelayedAcrossRestarts(t *testing.T) {
@@ -18,7 +19,7 @@ func TestControlledSyncsAreDelayedAcrossRestarts(t *testing.T) {
 		setDelay(delay)
 		start := time.Now()
 		if err := d.Spawn(); errors.Is(err, process.ErrCannotDelay) {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		} else if err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"sluice/bench/process"
 	"sluice/internal/keyfile"
+	"sluice/internal/testkit/pki"
 )
 
 func file(content string) keyfile.File { return keyfile.File{Name: "f.pem", Data: []byte(content)} }
@@ -96,7 +96,7 @@ func damaged(text string) map[string]string {
 }
 
 func TestHarmlessFormsGiveEveryCertificate(t *testing.T) {
-	a, b, other := process.NewCA(t, "a"), process.NewCA(t, "b"), process.NewCA(t, "other")
+	a, b, other := pki.NewCA(t, "a"), pki.NewCA(t, "b"), pki.NewCA(t, "other")
 	forms := harmless(string(a.CertPEM), string(b.CertPEM), string(other.CertPEM))
 	forms["a key and a list"] = string(a.KeyPEM) + forms["plain"] + block("X509 CRL", a.Revoke(t))
 	forms["etcd's labels"] = block("X509 CERTIFICATE", a.Leaf.Raw) + block("CA", b.Leaf.Raw)
@@ -108,7 +108,7 @@ func TestHarmlessFormsGiveEveryCertificate(t *testing.T) {
 }
 
 func TestHarmlessFormsGiveAKeyPairFromOneFile(t *testing.T) {
-	id, other := process.NewCA(t, "a"), process.NewCA(t, "other")
+	id, other := pki.NewCA(t, "a"), pki.NewCA(t, "other")
 	for name, content := range harmless(string(id.KeyPEM), string(id.CertPEM), string(other.KeyPEM)) {
 		if pair, err := keyfile.KeyPair(file(content), file(content)); err != nil || !pair.Leaf.Equal(id.Leaf) {
 			t.Errorf("%s: %v", name, err)
@@ -121,7 +121,7 @@ func TestHarmlessFormsGiveAKeyPairFromOneFile(t *testing.T) {
 }
 
 func TestCertificateWithTrustSettingsIsNotSentInAChain(t *testing.T) {
-	id, other := process.NewCA(t, "a"), process.NewCA(t, "other")
+	id, other := pki.NewCA(t, "a"), pki.NewCA(t, "other")
 	trusted := block("TRUSTED CERTIFICATE", slices.Concat(other.Leaf.Raw, []byte{0x30, 0}))
 	for _, content := range []string{string(id.CertPEM) + trusted, trusted + string(id.CertPEM)} {
 		pair, err := keyfile.KeyPair(file(content), file(string(id.KeyPEM)))
@@ -132,7 +132,7 @@ func TestCertificateWithTrustSettingsIsNotSentInAChain(t *testing.T) {
 }
 
 func TestSkippedPartIsAnErrorThatComesWithTheRest(t *testing.T) {
-	a, b, lost := process.NewCA(t, "a"), process.NewCA(t, "b"), process.NewCA(t, "lost")
+	a, b, lost := pki.NewCA(t, "a"), pki.NewCA(t, "b"), pki.NewCA(t, "lost")
 	forms := damaged(string(lost.CertPEM))
 	forms["a line is missing"] = block("CERTIFICATE", slices.Delete(slices.Clone(lost.Leaf.Raw), 48, 96))
 	for name, part := range forms {
@@ -151,7 +151,7 @@ func TestSkippedPartIsAnErrorThatComesWithTheRest(t *testing.T) {
 }
 
 func TestErrorsGiveTheLineAndTheCause(t *testing.T) {
-	a, b := string(process.NewCA(t, "a").CertPEM), string(process.NewCA(t, "b").CertPEM)
+	a, b := string(pki.NewCA(t, "a").CertPEM), string(pki.NewCA(t, "b").CertPEM)
 	second := strings.Count(a, "\n") + 1
 	for name, c := range map[string]struct {
 		content string
@@ -176,7 +176,7 @@ func TestErrorsGiveTheLineAndTheCause(t *testing.T) {
 }
 
 func TestRevocationListIsNeverSkipped(t *testing.T) {
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	der := ca.Revoke(t, ca.Issue(t, "revoked"))
 	list := block("X509 CRL", der)
 	forms := damaged(list)
@@ -195,7 +195,7 @@ func TestRevocationListIsNeverSkipped(t *testing.T) {
 }
 
 func TestKeyErrorsNameTheFileAndQuoteNoKey(t *testing.T) {
-	id, other := process.NewCA(t, "a"), process.NewCA(t, "other")
+	id, other := pki.NewCA(t, "a"), pki.NewCA(t, "other")
 	key, secret := string(id.KeyPEM), strings.Split(string(id.KeyPEM), "\n")[2][:20]
 	forms := damaged(key)
 	forms["two keys"] = key + string(other.KeyPEM)
@@ -214,7 +214,7 @@ func TestKeyErrorsNameTheFileAndQuoteNoKey(t *testing.T) {
 func TestRandomDamageLosesNoCertificateThatPackagePEMFinds(t *testing.T) {
 	var good []byte
 	for _, name := range []string{"a", "b", "c"} {
-		good = append(good, process.NewCA(t, name).CertPEM...)
+		good = append(good, pki.NewCA(t, name).CertPEM...)
 	}
 	noise := []string{
 		"\n", "\x00", "\xff\xfe", "\xfe\xff", "0\x82", "0\x82\x00\x40", "#", ":", "-----", "a\x00b\x00", "\r",

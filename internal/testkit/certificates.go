@@ -5,12 +5,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 )
 
 // TLSFlags writes a certificate, its key and a CA to files, and returns the flags that make a member use them. prefix
 // is "--" for client connections and "--peer-" for peer connections.
-func TLSFlags(t testing.TB, prefix string, ca, own *process.Identity) (flags []string) {
+func TLSFlags(t testing.TB, prefix string, ca, own *pki.Identity) (flags []string) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, pem := range map[string][]byte{"trusted-ca": ca.CertPEM, "cert": own.CertPEM, "key": own.KeyPEM} {

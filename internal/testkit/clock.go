@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // unixToWall is the number of seconds from 1885 to 1970, which time.Now adds to the system's time.
@@ -26,7 +27,7 @@ const unixToWall = 2_682_288_000
 func SluiceWithClock(t testing.TB, offset time.Duration) string {
 	t.Helper()
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
-		process.SkipMissing(t, errors.New("a wrong clock needs Linux on amd64"))
+		need.SkipMissing(t, errors.New("a wrong clock needs Linux on amd64"))
 	}
 	original, err := process.Sluice()
 	Check(t, err)

@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -114,7 +115,7 @@ func TestFlagsReachFoundersAndJoiners(t *testing.T) {
 // etcd refuses to start with a flag that it does not know, so a healthy etcd has received neither.
 func TestFlagsFollowTheProgramInAMixedCluster(t *testing.T) {
 	t.Parallel()
-	sluice, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
+	sluice, etcd := testkit.Sluice(t), need.Oracle(t).Etcd
 	c := testkit.StartCluster(t, testkit.Spec{Programs: []string{sluice, etcd, sluice}, Flags: []string{profiling}})
 	wantTestFlags(t, c.Members[0], c.Members[2])
 
@@ -131,7 +132,7 @@ func TestFlagsFollowTheProgramInAMixedCluster(t *testing.T) {
 func TestFlagsDoNotReachAnOlderRelease(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	d := testkit.Member(t, process.NeedRelease(t), profiling)
+	d := testkit.Member(t, need.FirstRelease(t), profiling)
 	testkit.Start(t, d)
 	testkit.Check(t, d.Stop())
 	d.Program = testkit.Sluice(t)

@@ -5,8 +5,8 @@ import (
 	"os/exec"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/releases"
+	"sluice/internal/testkit/need"
 )
 
 // ReleasedFile returns a file of a release from the git history. path begins at the repository's root.
@@ -14,7 +14,7 @@ func ReleasedFile(t *testing.T, r releases.Release, path string) string {
 	t.Helper()
 	text, err := exec.CommandContext(t.Context(), "git", "-c", "safe.directory=*", "show", r.Commit+":"+path).Output()
 	if err != nil {
-		process.SkipMissing(t, fmt.Errorf("read %s of %s from the git history: %w", path, r.Version, err))
+		need.SkipMissing(t, fmt.Errorf("read %s of %s from the git history: %w", path, r.Version, err))
 	}
 	return string(text)
 }

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
 )
@@ -52,7 +52,7 @@ type etcdParser struct {
 
 func (p *etcdParser) start(t *testing.T, dir string) {
 	t.Helper()
-	p.cmd = exec.Command(process.NeedConfigParser(t))
+	p.cmd = exec.Command(need.ConfigParser(t))
 	p.cmd.Dir, p.cmd.Env = dir, []string{"GOMAXPROCS=1", "GOGC=800"}
 	in, errIn := p.cmd.StdinPipe()
 	out, errOut := p.cmd.StdoutPipe()

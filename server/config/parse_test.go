@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // start is one way to start a member that ends at once, and how it ends.
@@ -248,7 +248,7 @@ func TestStartsThatEndAtOnce(t *testing.T) {
 
 // TestStartsAsEtcd runs the same starts on etcd, to keep the table honest.
 func TestStartsAsEtcd(t *testing.T) {
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	for _, s := range starts() {
 		if s.own {
 			continue

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
@@ -20,7 +20,7 @@ const auto = "--initial-cluster-state=auto"
 func autoConfig(t *testing.T, name string, flags ...string) embed.Config {
 	return embed.Config{
 		Name: name, DataDir: t.TempDir(), Flags: append(flags, auto),
-		ClientURLs: []string{"http://" + process.NeedAddress(t)}, PeerURLs: []string{"http://" + process.NeedAddress(t)},
+		ClientURLs: []string{"http://" + need.Address(t)}, PeerURLs: []string{"http://" + need.Address(t)},
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
@@ -44,7 +44,7 @@ func TestTransactionHoldsAtMost128Operations(t *testing.T) {
 
 func TestResponseOfUpTo2GiBIsSent(t *testing.T) {
 	if math.MaxInt == response.BytesMax {
-		process.SkipMissing(t, errors.New("no int can exceed the limit"))
+		need.SkipMissing(t, errors.New("no int can exceed the limit"))
 	}
 	c, block := codec{sent: tracing.Nop}, make([]byte, 1<<20)
 	for short, want := range map[int]codes.Code{1: codes.OK, 0: codes.ResourceExhausted} {

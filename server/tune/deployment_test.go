@@ -10,6 +10,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -97,7 +98,7 @@ func TestEtcdAndOlderReleasesStartOnADirectoryWithSavedValues(t *testing.T) {
 	c := startCluster(t, testkit.Sluice(t))
 	d := c.Members[0]
 	mustRun(t, "--data-dir", d.Dir, "--save", "mailbox-apply=3")
-	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t)} {
+	for _, program := range []string{need.Oracle(t).Etcd, need.FirstRelease(t)} {
 		if err := d.Stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -113,7 +114,7 @@ func TestEtcdAndOlderReleasesStartOnADirectoryWithSavedValues(t *testing.T) {
 }
 
 func TestValuesThatAReleaseSavedApplyAfterAnUpgrade(t *testing.T) {
-	for _, release := range process.NeedReleases(t)[2:] { // those that save values
+	for _, release := range need.Releases(t)[2:] { // those that save values
 		c := startCluster(t, release)
 		d := c.Members[0]
 		mustRun(t, "--data-dir", d.Dir, "--save", "mailbox-apply=3")

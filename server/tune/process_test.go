@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/server/web/pipeline"
 )
@@ -126,7 +127,7 @@ func TestAdviceCanBeFollowedOnALocalCluster(t *testing.T) {
 
 func TestEtcdAndOlderMembersDoNotBreakTheAdvice(t *testing.T) {
 	longtest.Only(t)
-	c := startCluster(t, testkit.Sluice(t), process.NeedRelease(t), process.NeedOracle(t).Etcd)
+	c := startCluster(t, testkit.Sluice(t), need.FirstRelease(t), need.Oracle(t).Etcd)
 	first := c.Members[0]
 	code, out := run(t, "--cluster", "--endpoint", first.Client, "flight-bytes=1")
 	if code != 1 || !strings.Contains(out, "m1: ok") || !strings.Contains(out, "failed on 2 of 3") {

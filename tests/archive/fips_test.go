@@ -16,8 +16,9 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/stages/apply/members"
 )
 
@@ -48,7 +49,7 @@ func (w *world) rsaKeyFile(bits int) string {
 
 func TestFIPSModeWorksOrRefusesClearly(t *testing.T) {
 	w := newWorld(t)
-	ca, backups, endpoint := process.NewCA(t, "ca"), t.TempDir(), " --archive-endpoint="+w.s3.Endpoint
+	ca, backups, endpoint := pki.NewCA(t, "ca"), t.TempDir(), " --archive-endpoint="+w.s3.Endpoint
 	flags := append(testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), "--archive-url="+archiveURL, endpoint[1:],
 		"--auth-token=jwt,sign-method=PS256,priv-key="+w.rsaKeyFile(2048), "--strict-reconfig-check=false",
 		"--backup-dir="+backups, "--backup-interval=2s")
@@ -72,7 +73,7 @@ func TestFIPSModeWorksOrRefusesClearly(t *testing.T) {
 	}
 	w.awaitArchived(put.Header.Revision)
 	w.eventually(func(ctx context.Context) error {
-		return errOf(client.MemberAddAsLearner(ctx, []string{"https://" + process.NeedAddress(t)}))
+		return errOf(client.MemberAddAsLearner(ctx, []string{"https://" + need.Address(t)}))
 	})
 
 	dialer := websocket.Dialer{TLSClientConfig: user.TLS(ca)}

@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -42,7 +43,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	longtest.Only(t)
 	t.Parallel()
-	return &world{T: t, s3: process.NeedS3(t), scratch: t.TempDir()}
+	return &world{T: t, s3: need.S3(t), scratch: t.TempDir()}
 }
 
 // encrypt makes a key pair, and returns the members' flag.
@@ -214,7 +215,7 @@ func (w *world) wantRestorable(want hash) {
 func (w *world) hashOf(dir string) (h hash) {
 	w.Helper()
 	database := filepath.Join(dir, "member", "snap", "db")
-	out, err := exec.CommandContext(w.bounded(), process.NeedOracle(w).Etcdutl, "hashkv", "-w=json", database).Output()
+	out, err := exec.CommandContext(w.bounded(), need.Oracle(w).Etcdutl, "hashkv", "-w=json", database).Output()
 	w.check(err)
 	w.check(json.Unmarshal(out, &h))
 	return h

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // wantAt restores the state at a time.
@@ -51,7 +52,7 @@ func TestQuietClusterRestoresToATimeAfterItsLastWrite(t *testing.T) {
 			stops.Wait()
 			w.wantAt(time.Now(), revision)
 
-			for _, release := range process.NeedReleases(t)[2:] { // those with an archive
+			for _, release := range need.Releases(t)[2:] { // those with an archive
 				verify := exec.CommandContext(w.bounded(), release,
 					"archive", "verify", archiveURL, "--archive-endpoint="+w.s3.Endpoint, w.identity[0])
 				verify.Env = append(os.Environ(), w.s3.Env()...)
@@ -65,7 +66,7 @@ func TestQuietClusterRestoresToATimeAfterItsLastWrite(t *testing.T) {
 
 func TestArchiveOfTheFirstFormatGivesItsNewestStateForALaterTime(t *testing.T) {
 	w := newWorld(t)
-	w.cluster = w.newCluster(process.NeedReleases(t)[2:3],
+	w.cluster = w.newCluster(need.Releases(t)[2:3],
 		"--archive-url="+archiveURL, "--archive-endpoint="+w.s3.Endpoint)
 	w.check(w.cluster.Start(w.Context()))
 	revision := w.put("key")

@@ -13,6 +13,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // bench/pace measures how many seconds such a loss costs.
@@ -43,7 +44,7 @@ func loseEveryDisk(w *world, flags ...string) {
 		d.Dir, d.Extra = d.Dir+".lost", nil
 	}
 
-	sluice, etcd := testkit.Sluice(w), process.NeedOracle(w).Etcd
+	sluice, etcd := testkit.Sluice(w), need.Oracle(w).Etcd
 	var restored []hash
 	for _, programs := range [][]string{{sluice, sluice, sluice}, {etcd}} {
 		c := w.newCluster(programs)

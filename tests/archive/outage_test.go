@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // proxy stands between the members and the S3 server.
@@ -34,7 +34,7 @@ func (w *world) startProxy() *proxy {
 	w.check(err)
 	store := httputil.NewSingleHostReverseProxy(target) // it keeps the Host header, which is signed
 	store.ErrorLog = log.New(io.Discard, "", 0)
-	p := &proxy{w: w, address: process.NeedAddress(w), store: store}
+	p := &proxy{w: w, address: need.Address(w), store: store}
 	p.listen()
 	w.Cleanup(p.close)
 	return p

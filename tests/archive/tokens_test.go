@@ -13,6 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/archive/format"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -117,7 +118,7 @@ func TestArchiveHoldsNoToken(t *testing.T) {
 // Each program continues an archive that the other one has left after a login, and both restore the result.
 func TestArchiveWithLoginsSurvivesUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
-	releases := process.NeedReleases(t)
+	releases := need.Releases(t)
 	release := releases[len(releases)-1]
 	a := startLoginArchive(t, release)
 	_, state := a.work()

@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // put writes through any member, and returns the revision.
@@ -37,7 +38,7 @@ func (w *world) takeBase(d *process.Daemon) {
 }
 
 func TestRollingUpgradeLeavesNoGapAndTheReleaseReadsTheResult(t *testing.T) {
-	for _, release := range process.NeedReleases(t)[2:] { // those with an archive
+	for _, release := range need.Releases(t)[2:] { // those with an archive
 		t.Run("", func(t *testing.T) { upgradeWithArchive(newWorld(t), release) })
 	}
 }

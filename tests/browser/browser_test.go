@@ -22,8 +22,8 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/optional"
 )
 
@@ -62,7 +62,7 @@ func open(t *testing.T, address string, extra ...chromedp.ExecAllocatorOption) *
 	t.Helper()
 	path, err := browser()
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	base, err := url.Parse(address)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/server/web/pipeline"
 	"sluice/tracing/metrics"
 )
@@ -21,7 +22,7 @@ func awaitText(t *testing.T, b *tab, selector, pattern string) {
 
 func TestPageExplainsAFullDatabase(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	c := cluster(t, func(c *process.Cluster) {
 		for _, d := range c.Members {

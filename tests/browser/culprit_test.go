@@ -11,14 +11,15 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func TestPageNamesAnExpensiveClientAndItsKeysOnlyWhereItMay(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	const prefix = "<img src=private>/"
-	metricsURL := "http://" + process.NeedAddress(t)
+	metricsURL := "http://" + need.Address(t)
 	c := cluster(t, func(c *process.Cluster) { c.Members[0].Extra = []string{"--listen-metrics-urls=" + metricsURL} })
 	client, err := c.Members[0].Connect()
 	testkit.Check(t, err)

@@ -18,6 +18,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 // fault is one thing that an operator must hear about.
@@ -234,7 +236,7 @@ func credentialFaults() []fault {
 	list := []fault{{
 		name: "a CA expires", kind: "credential", alert: "SluiceCredentialExpiring",
 		inject: func(t *testing.T, l *lab) func() {
-			old := process.NewIdentity(t, nil, "old", time.Now().Add(-24*time.Hour), time.Now().Add(time.Hour))
+			old := pki.NewIdentity(t, nil, "old", time.Now().Add(-24*time.Hour), time.Now().Add(time.Hour))
 			return l.replace(t, "trusted-ca-file", string(old.CertPEM))
 		},
 	}}
@@ -573,9 +575,9 @@ func startCopy(t *testing.T, l *lab, d *process.Daemon) {
 // renewWrongly adds a TLS listener for peers, and then replaces the certificate whose settings start with prefix.
 func renewWrongly(prefix string) injection {
 	return func(t *testing.T, l *lab) func() {
-		undo := l.restart(t, "--listen-peer-urls="+l.last.Peer+",https://"+process.NeedAddress(t))
+		undo := l.restart(t, "--listen-peer-urls="+l.last.Peer+",https://"+need.Address(t))
 		l.awaitClear(t)
-		wrong := process.NewCA(t, "other").Issue(t, "member")
+		wrong := pki.NewCA(t, "other").Issue(t, "member")
 		undo = then(l.replace(t, prefix+"cert-file", string(wrong.CertPEM)), undo)
 		return then(l.replace(t, prefix+"key-file", string(wrong.KeyPEM)), undo)
 	}
@@ -584,8 +586,8 @@ func renewWrongly(prefix string) injection {
 // rotateToEndingCA first checks that an expired CA is no finding while nothing uses it.
 func rotateToEndingCA(t *testing.T, l *lab) func() {
 	now := time.Now()
-	retired := process.NewIdentity(t, nil, "retired", now.Add(-24*time.Hour), now.Add(-time.Hour))
-	ending := process.NewIdentity(t, nil, "ending", now.Add(-24*time.Hour), now.Add(time.Hour))
+	retired := pki.NewIdentity(t, nil, "retired", now.Add(-24*time.Hour), now.Add(-time.Hour))
+	ending := pki.NewIdentity(t, nil, "ending", now.Add(-24*time.Hour), now.Add(time.Hour))
 	undo := l.replace(t, "trusted-ca-file", string(slices.Concat(retired.CertPEM, ending.CertPEM, l.ca.CertPEM)))
 	l.staysQuiet(t, 4*time.Second)
 	own := ending.Issue(t, "member")

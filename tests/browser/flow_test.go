@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // firstScreen checks that the picture and its longest step need no scrolling, on a desktop and on a phone.
@@ -30,7 +30,7 @@ func awaitLongest(t *testing.T, b *tab, box, pattern string) {
 
 func TestFlowShowsWhereTheTimeGoes(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	l := &lab{Cluster: testkit.Describe(t, testkit.Spec{Size: 3, Links: true})}
 	l.first, l.last = l.Members[0], l.Members[2]

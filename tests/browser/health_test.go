@@ -4,17 +4,18 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // The page shows the redundancy of a mixed cluster, and does not guess the state of a member that runs etcd.
 func TestPageShowsRedundancyAndMemberStates(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	c := cluster(t, func(c *process.Cluster) {
 		c.Members[0].Extra = []string{"--backup-dir=" + t.TempDir(), "--backup-interval=1s"}
 		c.Members[1].Extra = []string{"--scrub-interval=0"}
-		c.Members[2].Program = process.NeedOracle(t).Etcd
+		c.Members[2].Program = need.Oracle(t).Etcd
 	})
 	b := open(t, c.Members[0].Client+"/pipeline")
 	await := func(selector, pattern string) {

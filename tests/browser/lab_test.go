@@ -16,6 +16,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 const labShares = "prefix=jobs/:keys-max=10"
@@ -26,7 +28,7 @@ type lab struct {
 	first, last *process.Daemon // the page and the status are those of first; faults go to last if they can
 	client      *clientv3.Client
 	dir         string // has the archive and the files of last, named after their settings
-	ca          *process.Identity
+	ca          *pki.Identity
 	delaySyncs  func(time.Duration) // of last
 	stray       string              // a further endpoint for sluice status, if any
 
@@ -36,9 +38,9 @@ type lab struct {
 
 func newLab(t *testing.T) *lab {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
-	l := &lab{dir: t.TempDir(), ca: process.NewCA(t, "ca")}
+	l := &lab{dir: t.TempDir(), ca: pki.NewCA(t, "ca")}
 	l.Cluster = testkit.Describe(t, testkit.Spec{Size: 3, Links: true, Flags: []string{
 		"--admission-shares=" + labShares, "--archive-url=" + l.path("archive-url"), "--scrub-interval=2s",
 		"--snapshot-count=100", "--snapshot-catchup-entries=10", "--auto-defrag",
@@ -83,7 +85,7 @@ func (l *lab) credentialFlags(t *testing.T) []string {
 	file(l.ca.CertPEM, "trusted-ca-file", "peer-trusted-ca-file", "trace-trusted-ca-file")
 	file(l.ca.Revoke(t), "client-crl-file", "peer-crl-file")
 	// Nothing listens at this address, and nothing is sent to it until a fault turns sampling on.
-	return append(flags, "--distributed-tracing-address="+process.NeedAddress(t), "--trace-slow=1h")
+	return append(flags, "--distributed-tracing-address="+need.Address(t), "--trace-slow=1h")
 }
 
 // every calls work at an interval until the returned function is called.

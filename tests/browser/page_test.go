@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // cluster starts three members.
@@ -80,7 +81,7 @@ func follower(t *testing.T, c *process.Cluster, not *process.Daemon) *process.Da
 // seconds. It asks nobody else for anything, and has no word on the console.
 func TestPage(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	c := cluster(t, func(c *process.Cluster) {
 		for _, d := range c.Members {
@@ -198,7 +199,7 @@ func stall(t *testing.T, b *tab, d *process.Daemon) {
 // A limit that holds requests is listed among the gates, and the advice has the command that raises it.
 func TestAdviceNamesATightLimit(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	c := cluster(t, func(c *process.Cluster) {
 		for _, d := range c.Members {
@@ -223,7 +224,7 @@ func TestAdviceNamesATightLimit(t *testing.T) {
 func TestSlowDisk(t *testing.T) {
 	c := cluster(t, func(c *process.Cluster) {
 		if err := c.Members[0].DelaySyncs(t.Context(), *slowDisk); err != nil {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		}
 	})
 	load(t, c)
@@ -237,9 +238,9 @@ func TestSlowDisk(t *testing.T) {
 // While authentication is on the page shows nothing before root has logged in on it.
 func TestLogin(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
-	metrics := "http://" + process.NeedAddress(t)
+	metrics := "http://" + need.Address(t)
 	d := testkit.StartMember(t, "--listen-metrics-urls="+metrics)
 	cli, err := d.Connect()
 	if err != nil {

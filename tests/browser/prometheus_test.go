@@ -15,6 +15,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // prometheus evaluates the shipped alerts on a cluster's metrics.
@@ -32,9 +33,9 @@ func shortAlerts(t *testing.T) string {
 func startPrometheus(t *testing.T, c *process.Cluster) prometheus {
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
-	dir, address := t.TempDir(), process.NeedAddress(t)
+	dir, address := t.TempDir(), need.Address(t)
 	write(t, filepath.Join(dir, "alerts.yaml"), shortAlerts(t))
 	write(t, filepath.Join(dir, "config.yaml"), fmt.Sprintf(`
 global: {scrape_interval: 1s, evaluation_interval: 250ms}

@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // clipped lists what reaches beyond its box. On a phone, tables and drawings may scroll sideways.
@@ -27,7 +28,7 @@ const clipped = `[...document.querySelectorAll("section, section > *, .verdict, 
 func benchReport(t *testing.T, args string) string {
 	t.Helper()
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	file := filepath.Join(t.TempDir(), "report.html")
 	words := append(strings.Fields("bench "+args), "--report", file)

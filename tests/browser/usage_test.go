@@ -6,14 +6,15 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // The page lists prefixes as text, follows new writes, and shows no key name on a metrics URL.
 func TestPageShowsUsageByPrefix(t *testing.T) {
 	if _, err := browser(); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
-	metricsURL := "http://" + process.NeedAddress(t)
+	metricsURL := "http://" + need.Address(t)
 	c := cluster(t, func(c *process.Cluster) {
 		c.Members[0].Extra = []string{"--listen-metrics-urls=" + metricsURL, "--admission-shares=prefix=/registry/:keys-max=21"}
 	})

@@ -9,6 +9,7 @@ import (
 	"sluice/bench/process"
 	"sluice/bench/traffic"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -46,9 +47,9 @@ func program(t *testing.T, kind string) string {
 	case "sluice":
 		return testkit.Sluice(t)
 	case "etcd":
-		return process.NeedOracle(t).Etcd
+		return need.Oracle(t).Etcd
 	case "etcd3.6":
-		return process.NeedOlder(t, "3.6").Etcd
+		return need.Older(t, "3.6").Etcd
 	}
 	t.Fatalf("no program %q", kind)
 	return ""

@@ -9,8 +9,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -19,7 +19,7 @@ import (
 func TestBalancerAvoidsAMemberThatCannotServe(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	s := &suite{ca: process.NewCA(t, "peers")}
+	s := &suite{ca: pki.NewCA(t, "peers")}
 	s.startCluster(t)
 	d := s.cluster.Members[0]
 	testkit.Check(t, d.Stop())

@@ -13,8 +13,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -50,7 +50,7 @@ func startCoreDNS(t *testing.T, a access) session {
 	if a.password != "" {
 		credentials = "credentials " + appUser + " " + a.password
 	}
-	file, port := filepath.Join(t.TempDir(), "Corefile"), process.NeedPort(t)
+	file, port := filepath.Join(t.TempDir(), "Corefile"), need.Port(t)
 	config := fmt.Appendf(nil, corefile, port, dnsHost, strings.Join(a.endpoints, " "), credentials)
 	testkit.Check(t, os.WriteFile(file, config, 0o600))
 	server := startProgram(t, "coredns", exec.Command(needCached(t, "coredns/bin/coredns"), "-conf", file), nil)

@@ -8,13 +8,14 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 	"sluice/runtime/longtest"
 )
 
 // suite is one cluster and all the clients that use it.
 type suite struct {
 	cluster *process.Cluster
-	ca      *process.Identity // of the peer certificates
+	ca      *pki.Identity // of the peer certificates
 	access  access
 	workers []worker
 	patroni patroni
@@ -22,7 +23,7 @@ type suite struct {
 
 func TestThirdPartyClientsWorkThroughFaults(t *testing.T) {
 	longtest.Only(t)
-	s := &suite{ca: process.NewCA(t, "peers")}
+	s := &suite{ca: pki.NewCA(t, "peers")}
 	s.startCluster(t)
 	s.patroni = startPatroni(t, s.access)
 	s.workers = startWorkers(t, "", s.access, cCore, java, node)
@@ -111,7 +112,7 @@ func (s *suite) memberThatCannotServe(t *testing.T) {
 // spawnWithForeignCertificate starts a stopped member so that its peers reject it, and returns once it is unhealthy.
 func (s *suite) spawnWithForeignCertificate(t *testing.T, d *process.Daemon) {
 	t.Helper()
-	foreign := process.NewCA(t, "another").Issue(t, d.Name)
+	foreign := pki.NewCA(t, "another").Issue(t, d.Name)
 	d.Extra = slices.Concat(d.Extra, testkit.TLSFlags(t, "--peer-", s.ca, foreign))
 	testkit.Check(t, d.Spawn())
 	if healthStatus(t, d) == http.StatusOK {

@@ -42,7 +42,7 @@ func (l library) start(t *testing.T, a access) session {
 
 func pythonCommand(module, script string) func(*testing.T) *exec.Cmd {
 	return func(t *testing.T) *exec.Cmd {
-		need(t, "/usr/lib/python3/dist-packages/"+module)
+		needFile(t, "/usr/lib/python3/dist-packages/"+module)
 		return exec.Command(python, "-B", filepath.Join("testdata", script))
 	}
 }
@@ -63,7 +63,7 @@ func nginxCommand(t *testing.T) *exec.Cmd {
 		"-c", testdata+"/nginx.conf")
 	cmd.Env = []string{
 		"LUA_PATH=" + testdata + "/?.lua;" + usr + "/share/lua/5.1/?.lua",
-		"LUA_CPATH=" + need(t, usr+"/lib/*/lua/5.1") + "/?.so",
+		"LUA_CPATH=" + needFile(t, usr+"/lib/*/lua/5.1") + "/?.so",
 	}
 	return cmd
 }
@@ -83,7 +83,7 @@ func javaCommand(t *testing.T) *exec.Cmd {
 	for _, jar := range strings.Fields(`grpc-api grpc-context grpc-core grpc-netty grpc-stub gson guava jctools-core
 		netty-buffer netty-codec netty-codec-http netty-codec-http2 netty-codec-socks netty-common netty-handler
 		netty-handler-proxy netty-resolver netty-transport perfmark-api protobuf`) {
-		jars = append(jars, need(t, "/usr/share/java/"+jar+".jar"))
+		jars = append(jars, needFile(t, "/usr/share/java/"+jar+".jar"))
 	}
 	classPath := strings.Join(jars, ":")
 	javaOnce.Do(func() { javaClasses, errJava = compileJava(classPath) })

@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -42,7 +43,7 @@ var paths = []path{
 
 func startGRPCProxy(t *testing.T, members []*process.Daemon) string {
 	t.Helper()
-	address := process.NeedAddress(t)
+	address := need.Address(t)
 	proxy := process.Command(testkit.Sluice(t), []string{
 		"grpc-proxy", "start", "--endpoints=" + strings.Join(addresses(members...), ","), "--listen-addr=" + address,
 		"--advertise-client-url=", "--data-dir=" + t.TempDir(),
@@ -76,7 +77,7 @@ func haproxyConfig(t *testing.T, name string) string {
 // startHAProxy returns once HAProxy listens. The configuration takes its addresses from LISTEN, M1, M2 and M3.
 func startHAProxy(t *testing.T, config string, members []*process.Daemon) haproxy {
 	t.Helper()
-	file, address := filepath.Join(t.TempDir(), "haproxy.cfg"), process.NeedAddress(t)
+	file, address := filepath.Join(t.TempDir(), "haproxy.cfg"), need.Address(t)
 	testkit.Check(t, os.WriteFile(file, []byte(config), 0o600))
 	// By default, HAProxy sizes its tables for the limit on open files.
 	cmd := exec.Command(needCached(t, "haproxy/usr/sbin/haproxy"), "-db", "-n", "200", "-f", file)

@@ -14,8 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -80,17 +80,17 @@ func startPatroniNode(t *testing.T, name, role string, a access) patroniNode {
 		}
 		installed = filepath.Join(dir, "usr")
 	}
-	bin := need(t, filepath.Join(installed, "lib/postgresql/*/bin"))
+	bin := needFile(t, filepath.Join(installed, "lib/postgresql/*/bin"))
 	etcd := fmt.Sprintf("hosts: %q, use_proxies: %t", strings.Join(a.endpoints, ","), a.proxy != "")
 	if a.password != "" {
 		etcd += fmt.Sprintf(", username: %s, password: %s", appUser, a.password)
 	}
-	home, api := filepath.Join(dir, name), process.NeedAddress(t)
+	home, api := filepath.Join(dir, name), need.Address(t)
 	cmd := exec.Command(python, filepath.Join(installed, "bin/patroni"))
 	cmd.Dir = dir
 	cmd.Env = []string{
 		"PYTHONPATH=" + filepath.Join(installed, "lib/python3/dist-packages"),
-		"PATRONI_CONFIGURATION=" + fmt.Sprintf(patroniConfig, name, etcd, api, process.NeedAddress(t), bin, home),
+		"PATRONI_CONFIGURATION=" + fmt.Sprintf(patroniConfig, name, etcd, api, need.Address(t), bin, home),
 	}
 	t.Cleanup(func() { // fails if Patroni has stopped its server, as it should
 		stop := exec.Command(filepath.Join(bin, "pg_ctl"), "stop", "--mode=immediate", "--pgdata="+home+"/data")

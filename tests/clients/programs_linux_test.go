@@ -14,20 +14,20 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // python is Debian's interpreter. Another one on the PATH would not see Debian's packages.
 const python = "/usr/bin/python3"
 
-// need returns the first file that matches pattern, or skips the test.
-func need(t *testing.T, pattern string) string {
+// needFile returns the first file that matches pattern, or skips the test.
+func needFile(t *testing.T, pattern string) string {
 	t.Helper()
 	matches, err := filepath.Glob(pattern)
 	testkit.Check(t, err)
 	if len(matches) == 0 {
-		process.SkipMissing(t, fmt.Errorf("%s is missing; .ci/tools installs it", pattern))
+		need.SkipMissing(t, fmt.Errorf("%s is missing; .ci/tools installs it", pattern))
 	}
 	return matches[0]
 }
@@ -37,7 +37,7 @@ func needCached(t *testing.T, pattern string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	testkit.Check(t, err)
-	return need(t, filepath.Join(cache, "sluice-clients", pattern))
+	return needFile(t, filepath.Join(cache, "sluice-clients", pattern))
 }
 
 // program is a running client whose standard output and standard error go to files.

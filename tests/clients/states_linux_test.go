@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -49,7 +50,7 @@ func (s state) start(t *testing.T, clients ...client) *process.Cluster {
 	t.Helper()
 	programs := slices.Repeat([]string{testkit.Sluice(t)}, 3)
 	if s.withEtcd {
-		programs[2] = process.NeedOracle(t).Etcd
+		programs[2] = need.Oracle(t).Etcd
 	}
 	c := testkit.StartCluster(t, testkit.Spec{Programs: programs, Flags: append([]string{calmElections}, s.flags...)})
 	admin := testkit.Connect(t, c)

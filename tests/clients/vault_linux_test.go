@@ -14,8 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -80,9 +80,9 @@ func spawnVault(t *testing.T, name string, a access) vault {
 	if a.password != "" {
 		user = appUser
 	}
-	file, api := filepath.Join(t.TempDir(), "vault.hcl"), process.NeedAddress(t)
+	file, api := filepath.Join(t.TempDir(), "vault.hcl"), need.Address(t)
 	config := fmt.Appendf(nil, vaultConfig, strings.Join(a.endpoints, ",http://"), user, a.password, api,
-		process.NeedAddress(t))
+		need.Address(t))
 	testkit.Check(t, os.WriteFile(file, config, 0o600))
 	cmd := exec.Command(needCached(t, "vault/bin/vault"), "server", "-config="+file)
 	// Without an address, one of Vault's libraries would start a D-Bus daemon.

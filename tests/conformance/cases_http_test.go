@@ -18,7 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -249,7 +249,7 @@ func TestBC75(t *testing.T) {
 
 func TestBC76(t *testing.T) {
 	t.Parallel()
-	process.NeedOracle(t)
+	need.Oracle(t)
 	s := serve(t)
 	if out, err := s.Etcdctl(t.Context(), "", "endpoint", "health"); err != nil || !strings.Contains(out, "is healthy") {
 		t.Fatalf("%s %v", out, err)

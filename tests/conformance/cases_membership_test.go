@@ -17,6 +17,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -295,7 +296,7 @@ func removeLeader(t *testing.T, delay time.Duration) {
 	leader := g.leader()
 	if delay > 0 {
 		if err := leader.DelaySyncs(g.ctx, delay); err != nil {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		}
 		leader.Kill()
 		g.start(leader)

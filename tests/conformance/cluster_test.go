@@ -10,6 +10,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -20,7 +21,7 @@ func TestMembershipOfMixedClusters(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	own := testkit.Sluice(t)
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	for name, programs := range map[string][]string{
 		"Sluice": {own, own, own, own},
 		"both":   {own, etcd, own, etcd},
@@ -154,7 +155,7 @@ func TestRenewalsOfMixedClusters(t *testing.T) {
 	t.Parallel()
 	const leases, burst = 40, 1200
 	own := testkit.Sluice(t)
-	c := describe(t, []string{own, process.NeedOracle(t).Etcd, own}, false)
+	c := describe(t, []string{own, need.Oracle(t).Etcd, own}, false)
 	g := &group{Cluster: c, t: t, ctx: within(t, 3*time.Minute)}
 	if err := c.Start(g.ctx); err != nil {
 		t.Fatal(err)

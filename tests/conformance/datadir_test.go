@@ -17,6 +17,8 @@ import (
 	"sluice/runtime/longtest"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/internal/testkit/need"
 )
 
 // state is what a data directory holds, as clients see it.
@@ -112,7 +114,7 @@ func fill(t *testing.T, d *process.Daemon, seed uint64) {
 func TestDataDirectoryMovesBothWays(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	reference := process.NeedOracle(t)
+	reference := need.Oracle(t)
 	program := testkit.Sluice(t)
 	for _, c := range []struct{ name, first, second string }{
 		{"etcd to sluice", reference.Etcd, program}, {"sluice to etcd", program, reference.Etcd},
@@ -158,7 +160,7 @@ func run(ctx context.Context, t *testing.T, program string, args ...string) stri
 func TestEtcdutl(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	tool := process.NeedOracle(t)
+	tool := need.Oracle(t)
 	d := sluice(t)
 	start(t, d)
 	fill(t, d, seed(t))

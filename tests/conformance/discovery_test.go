@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -21,7 +22,7 @@ func TestDiscovery(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	own := testkit.Sluice(t)
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	for name, programs := range map[string][]string{
 		"at Sluice": {own, etcd, own, own}, // the service, and the founders
 		"at etcd":   {etcd, own, etcd, etcd},

@@ -7,8 +7,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -19,7 +19,7 @@ func TestCatchUpBehindEtcdsProxyLosesNoEvent(t *testing.T) {
 	d := testkit.StartMember(t)
 	proxy, err := d.GRPCProxy("--data-dir=" + t.TempDir())
 	testkit.Check(t, err)
-	proxy.Program = process.NeedOracle(t).Etcd
+	proxy.Program = need.Oracle(t).Etcd
 	testkit.Start(t, proxy)
 	ctx, client := wait.Context(t), testkit.Connect(t, proxy)
 	live := client.Watch(ctx, "/p/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())

@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // In these tests, a slow machine can hide a surplus notification, but cannot cause one.
@@ -164,7 +165,7 @@ func TestWatchIsNotifiedByOnlyOneKindOfRead(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 		revision := s.put(t, "elsewhere", "")
 		s.get(t, key, clientv3.WithLimit(1))
-		if s.Program != process.NeedOracle(t).Etcd {
+		if s.Program != need.Oracle(t).Etcd {
 			w.expectProgress(0, revision)
 		}
 		return unrequested(t, s, w)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -55,7 +56,7 @@ func deviations() map[string]string {
 // answer is missing: Sluice gives a client one to take its last words before it closes the connection.
 func TestHTTP2Specification(t *testing.T) {
 	longtest.Only(t)
-	program := process.NeedH2spec(t)
+	program := need.H2spec(t)
 	for _, c := range []struct {
 		name   string
 		member func(t *testing.T, flags ...string) *process.Daemon

@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // TestHealthFollowsLeader: with --health-needs-leader the gRPC health service of a member turns to NOT_SERVING when
@@ -104,7 +105,7 @@ func TestHealthOfStalledDisk(t *testing.T) {
 	c := g.client(other)
 	end, err := leader.StallSyncs(g.ctx, 3*time.Second)
 	if errors.Is(err, process.ErrCannotDelay) {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"sluice/internal/testkit/need"
 )
 
 var (
@@ -53,7 +55,7 @@ func sluice(t *testing.T, extra ...string) *process.Daemon {
 // etcd describes a member of the reference with a fresh data directory.
 func etcd(t *testing.T, extra ...string) *process.Daemon {
 	t.Helper()
-	return testkit.Member(t, process.NeedOracle(t).Etcd, extra...)
+	return testkit.Member(t, need.Oracle(t).Etcd, extra...)
 }
 
 // describe describes a cluster of members that run these programs, with fresh data directories. Who of them has been

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -86,7 +86,7 @@ func TestPlaintextPasswordsInTheLogAreHashed(t *testing.T) {
 
 func TestPutAfterOpenDeleteRequiresAllMembersToRunSluice(t *testing.T) {
 	t.Parallel()
-	own, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
+	own, etcd := testkit.Sluice(t), need.Oracle(t).Etcd
 	c := describe(t, []string{own, own, own}, false, "--unsafe-no-fsync")
 	g := &group{Cluster: c, t: t, ctx: within(t, 2*time.Minute)}
 	if err := c.Start(g.ctx); err != nil {

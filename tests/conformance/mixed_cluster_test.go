@@ -24,6 +24,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // mixedCluster is one etcd member and one Sluice member. The test holds their JWT key, so it can issue a token for
@@ -48,7 +49,7 @@ func startMixed(t *testing.T) *mixedCluster {
 	c := &mixedCluster{t: t, scratch: t.TempDir()}
 	key := filepath.Join(c.scratch, "jwt.key")
 	c.must(os.WriteFile(key, []byte(mixedJWTKey), 0o600))
-	cluster := describe(t, []string{process.NeedOracle(t).Etcd, testkit.Sluice(t)}, false,
+	cluster := describe(t, []string{need.Oracle(t).Etcd, testkit.Sluice(t)}, false,
 		"--unsafe-no-fsync", "--bcrypt-cost=4", "--auth-token=jwt,sign-method=HS256,priv-key="+key,
 		"--strict-reconfig-check=false", "--max-learners=2", "--log-level=error",
 		"--compaction-sleep-interval=1ms")

@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 const loggedPassword = "never-logged"
@@ -119,7 +120,7 @@ func TestAuthEventsAreLoggedAsInEtcd(t *testing.T) {
 		testkit.Start(t, d)
 		return d, causeAuthEvents(testkit.Within(t, time.Minute), t, d)
 	}
-	etcd, _ := start(process.NeedOracle(t).Etcd)
+	etcd, _ := start(need.Oracle(t).Etcd)
 	sluice, token := start(testkit.Sluice(t))
 	expectNoDifferences(t, func() (found []string) {
 		want, got := authEvents(etcd.Log()), authEvents(sluice.Log())

@@ -27,6 +27,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/runtime/longtest"
 )
 
@@ -85,9 +87,9 @@ type certificateKinds struct {
 // newCertificateKinds issues the certificates. Those with DNS names also have the loopback address, so that no member
 // looks a name up. The tests of server/internal/tlsconfig compare the lookups.
 func newCertificateKinds(t *testing.T) *certificateKinds {
-	ca, system := process.NewCA(t, "ca"), process.NewCA(t, "system")
+	ca, system := pki.NewCA(t, "ca"), pki.NewCA(t, "system")
 	server, dialer := ca.Issue(t, ""), ca.Issue(t, "dialer")
-	revoked, generated := ca.Issue(t, "root"), process.NewCA(t, "generated")
+	revoked, generated := ca.Issue(t, "root"), pki.NewCA(t, "generated")
 	k := &certificateKinds{dir: t.TempDir(), kinds: map[string]*tls.Certificate{
 		"none": {}, "revoked": &revoked.Certificate, "system CA": &system.Issue(t, "root").Certificate,
 	}}
@@ -161,7 +163,7 @@ type tlsMember struct {
 
 func (k *certificateKinds) describe(t *testing.T, d *process.Daemon, set tlsFlagSet) *tlsMember {
 	m := &tlsMember{
-		Daemon: d, secure: "https://" + process.NeedAddress(t), metrics: "https://" + process.NeedAddress(t),
+		Daemon: d, secure: "https://" + need.Address(t), metrics: "https://" + need.Address(t),
 		dialled: k.listenAsPeer(t), anonymous: map[string]string{},
 	}
 	d.Peer = strings.Replace(d.Peer, "http://", "https://", 1)

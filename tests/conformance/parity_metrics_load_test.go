@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )
@@ -221,13 +222,13 @@ func (c *meteredCluster) get(path string) error {
 }
 
 func (c *meteredCluster) memberLoad() {
-	added, err := c.client.MemberAddAsLearner(c.ctx, []string{"http://" + process.NeedAddress(c.t)})
+	added, err := c.client.MemberAddAsLearner(c.ctx, []string{"http://" + need.Address(c.t)})
 	c.succeeds(err)
 	id := added.Member.ID
 	c.idBytes = 3 * protowire.SizeVarint(id)
 	c.fails(errorOf(c.client.MemberPromote(c.ctx, id)))
 	c.succeeds(
-		errorOf(c.client.MemberUpdate(c.ctx, id, []string{"http://" + process.NeedAddress(c.t)})),
+		errorOf(c.client.MemberUpdate(c.ctx, id, []string{"http://" + need.Address(c.t)})),
 		errorOf(c.client.MemberList(c.ctx)), errorOf(c.client.MemberRemove(c.ctx, id)),
 	)
 }

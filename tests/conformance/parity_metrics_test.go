@@ -17,6 +17,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // metricClass says how a family of etcd's metrics must behave in Sluice.
@@ -177,7 +178,7 @@ func (c *meteredCluster) samples(d *process.Daemon) map[string]float64 {
 	samples := map[string]float64{}
 	for series, value := range all {
 		// A joining etcd member has two senders for each peer, and counts the peer twice if it has used both.
-		if strings.HasPrefix(series, "etcd_network_active_peers") && d.Program == process.NeedOracle(c.t).Etcd {
+		if strings.HasPrefix(series, "etcd_network_active_peers") && d.Program == need.Oracle(c.t).Etcd {
 			value = min(value, 1)
 		}
 		if seriesName.MatchString(series) && !strings.Contains(series, "NonBlockingDefrag") { // a gate of etcd 3.8
@@ -311,7 +312,7 @@ func (m metricComparison) gaps() (found []string) {
 
 func TestMetricsMoveAsInEtcd(t *testing.T) {
 	t.Parallel()
-	ref, got := startMetered(t, process.NeedOracle(t).Etcd), startMetered(t, testkit.Sluice(t))
+	ref, got := startMetered(t, need.Oracle(t).Etcd), startMetered(t, testkit.Sluice(t))
 	m := metricComparison{ref: ref, got: got, classes: metricClasses()}
 	both := func(steps ...func(*meteredCluster)) {
 		for _, step := range steps {

@@ -21,6 +21,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // refusingMember is a sole voter with three learners: a scripted one, one with an untrusted certificate, and one that
@@ -51,7 +52,7 @@ func startRefusingMember(t *testing.T, d *process.Daemon) *refusingMember {
 	start(t, d)
 	c := connect(t, d)
 	for name, url := range map[string]string{
-		"PEER": scripted.URL, "UNTRUSTED": untrusted.URL, "REMOVED": "http://" + process.NeedAddress(t),
+		"PEER": scripted.URL, "UNTRUSTED": untrusted.URL, "REMOVED": "http://" + need.Address(t),
 	} {
 		added, err := c.MemberAddAsLearner(within(t, time.Minute), []string{url})
 		noError(t, err)
@@ -188,7 +189,7 @@ func TestRefusedPeersAreLoggedAsInEtcd(t *testing.T) {
 // Bitnami's start script waits for this text to learn that a data directory belongs to a former cluster.
 func TestMemberOfFormerClusterLogsTheMismatch(t *testing.T) {
 	t.Parallel()
-	for name, program := range map[string]string{"etcd": process.NeedOracle(t).Etcd, "sluice": testkit.Sluice(t)} {
+	for name, program := range map[string]string{"etcd": need.Oracle(t).Etcd, "sluice": testkit.Sluice(t)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := describe(t, []string{program, program}, false)

@@ -15,6 +15,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -84,7 +85,7 @@ func (h *host) link(name, target string) {
 func (h *host) mount(name string) {
 	h.do(os.MkdirAll(h.path(name), 0o700))
 	if err := syscall.Mount("tmpfs", h.path(name), "tmpfs", 0, "size=100m"); err != nil {
-		process.SkipMissing(h.t, fmt.Errorf("a mount point needs the right to mount: %w", err))
+		need.SkipMissing(h.t, fmt.Errorf("a mount point needs the right to mount: %w", err))
 	}
 	h.t.Cleanup(func() { _ = syscall.Unmount(h.path(name), syscall.MNT_DETACH) })
 	h.keep(name)
@@ -103,7 +104,7 @@ func (h *host) dropPrivileges(d *process.Daemon) {
 	}
 	setpriv, err := exec.LookPath("setpriv")
 	if err != nil {
-		process.SkipMissing(h.t, err)
+		need.SkipMissing(h.t, err)
 	}
 	d.Under = []string{setpriv, "--bounding-set=-all", "--inh-caps=-all"}
 }
@@ -228,7 +229,7 @@ func TestJoinerUsesPreparedDirectoriesAndEtcdOpensThem(t *testing.T) {
 			if name == "read-only parents" { // etcd needs a writable data directory
 				h.restrict("p/data", 0o700)
 			}
-			d.Program = process.NeedOracle(t).Etcd
+			d.Program = need.Oracle(t).Etcd
 			start(t, d)
 			if len(attach(t, d).get(t, "k7").Kvs) != 1 {
 				t.Error("etcd lacks a key")
@@ -241,7 +242,7 @@ func TestJoinerUsesPreparedDirectoriesAndEtcdOpensThem(t *testing.T) {
 func TestRestoredMemberUsesPreparedDirectories(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	tools, source := process.NeedOracle(t), serve(t, quickElections()...)
+	tools, source := need.Oracle(t), serve(t, quickElections()...)
 	source.put(t, "old", "v")
 	backup := filepath.Join(t.TempDir(), "backup")
 	if _, err := source.Etcdctl(within(t, time.Minute), "", "snapshot", "save", backup); err != nil {
@@ -313,7 +314,7 @@ func traced(t *testing.T, calls, fault string) []string {
 		err = exec.Command(strace, "-o", os.DevNull, "true").Run()
 	}
 	if err != nil {
-		process.SkipMissing(t, fmt.Errorf("strace cannot inject faults here: %w", err))
+		need.SkipMissing(t, fmt.Errorf("strace cannot inject faults here: %w", err))
 	}
 	return []string{
 		strace, "-D", "-f", "-qq", "-o", os.DevNull,

@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 var proxyFlag = flag.Bool("proxy", false, "go through grpc-proxy; without -run, run the watch and lease tests")
@@ -70,7 +71,7 @@ func startProxy(t *testing.T, d *process.Daemon) *process.Daemon {
 	}
 	proxy.Program = testkit.Sluice(t)
 	if *etcdProxyFlag {
-		proxy.Program = process.NeedOracle(t).Etcd
+		proxy.Program = need.Oracle(t).Etcd
 	}
 	if d.TLS != nil {
 		proxy.Extra = append(proxy.Extra, "--insecure-skip-tls-verify", "--auto-tls", "--data-dir="+t.TempDir())

@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -23,7 +24,7 @@ func TestReadOnlyReplica(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	own := testkit.Sluice(t)
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	for name, programs := range map[string][]string{
 		"Sluice": {own, own, own},
 		"both":   {etcd, own, etcd}, // once the leader is dead, the other etcd can lead, and the Sluice

@@ -19,6 +19,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -189,7 +190,7 @@ func TestFollowerOnASmallVolumeFallsBehindAndCatchesUp(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	program, dir := testkit.Sluice(t), volume(t, 64)
-	c := describe(t, []string{process.NeedOracle(t).Etcd, program, program}, false, "--heartbeat-interval=50")
+	c := describe(t, []string{need.Oracle(t).Etcd, program, program}, false, "--heartbeat-interval=50")
 	c.Members[0].Extra = append(c.Members[0].Extra, "--election-timeout=500")
 	small := c.Members[2]
 	small.Dir = filepath.Join(dir, "data")

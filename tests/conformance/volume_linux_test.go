@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 )
 
 // volume mounts a small memory file system; the test is skipped where that is not allowed.
@@ -15,7 +15,7 @@ func volume(t *testing.T, mib int) string {
 	external.Need(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", mib)); err != nil {
-		process.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
+		need.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 	return dir

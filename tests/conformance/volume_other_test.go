@@ -6,12 +6,12 @@ import (
 	"errors"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func volume(t *testing.T, _ int) string {
 	t.Helper()
-	process.SkipMissing(t, errors.New("a small volume is a file system of Linux"))
+	need.SkipMissing(t, errors.New("a small volume is a file system of Linux"))
 	return ""
 }
 

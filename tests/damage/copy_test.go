@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func mustRun(t *testing.T, program string, args ...string) {
@@ -41,7 +41,7 @@ func TestCopyOfARunningMemberStarts(t *testing.T) {
 // If the new pod fails, kubeadm copies the old files over those that it has left, and starts the old program.
 func TestCopyRollsBackAChangeOfProgram(t *testing.T) {
 	t.Parallel()
-	etcd, sluice := process.NeedOracle(t).Etcd, testkit.Sluice(t)
+	etcd, sluice := need.Oracle(t).Etcd, testkit.Sluice(t)
 	for name, programs := range map[string][]string{"to etcd": {etcd, sluice}, "to sluice": {sluice, etcd}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

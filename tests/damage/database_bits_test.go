@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
@@ -221,7 +222,7 @@ func logClasses(t *testing.T, counts map[string]int) {
 func TestDatabaseBitSweep(t *testing.T) {
 	longtest.Only(t)
 	t.Run("sluice", func(t *testing.T) { sweepBits(t, testkit.Sluice(t), true) })
-	t.Run("etcd", func(t *testing.T) { sweepBits(t, process.NeedOracle(t).Etcd, false) })
+	t.Run("etcd", func(t *testing.T) { sweepBits(t, need.Oracle(t).Etcd, false) })
 }
 
 func sweepBits(t *testing.T, program string, checksummed bool) {

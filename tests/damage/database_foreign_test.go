@@ -9,16 +9,16 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
 // The checks for damage must accept whatever other writers leave, including a compaction that a crash interrupted.
 func TestHealthyDatabasesOfOtherWritersLoad(t *testing.T) {
 	longtest.Only(t)
-	t.Run("etcd", func(t *testing.T) { loadAfterCrashes(t, process.NeedOracle(t).Etcd) })
-	process.ForEachRelease(t, loadAfterCrashes)
+	t.Run("etcd", func(t *testing.T) { loadAfterCrashes(t, need.Oracle(t).Etcd) })
+	need.ForEachRelease(t, loadAfterCrashes)
 }
 
 func loadAfterCrashes(t *testing.T, program string) {

@@ -11,8 +11,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -20,9 +20,9 @@ import (
 func TestOtherProgramsContinueFromAStoredFreelist(t *testing.T) {
 	longtest.Only(t)
 	t.Run("Sluice", func(t *testing.T) { continueFromFreelist(t, testkit.Sluice(t), "") })
-	t.Run("etcd", func(t *testing.T) { continueFromFreelist(t, process.NeedOracle(t).Etcd, "") })
-	t.Run("etcd 3.6", func(t *testing.T) { continueFromFreelist(t, process.NeedOlder(t, "3.6").Etcd, "3.6") })
-	process.ForEachRelease(t, func(t *testing.T, program string) { continueFromFreelist(t, program, "") })
+	t.Run("etcd", func(t *testing.T) { continueFromFreelist(t, need.Oracle(t).Etcd, "") })
+	t.Run("etcd 3.6", func(t *testing.T) { continueFromFreelist(t, need.Older(t, "3.6").Etcd, "3.6") })
+	need.ForEachRelease(t, func(t *testing.T, program string) { continueFromFreelist(t, program, "") })
 }
 
 // continueFromFreelist stops Sluice with a large database, lets program reuse its free pages, and returns to Sluice.

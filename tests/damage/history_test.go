@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // restoreBackup restores a backup into dir with the member and cluster IDs that d already has.
@@ -15,7 +16,7 @@ func restoreBackup(t *testing.T, d *process.Daemon, backup []byte, dir string) {
 	t.Helper()
 	path := filepath.Join(tempDir(t), "backup")
 	must(t, os.WriteFile(path, backup, 0o600))
-	out, err := exec.CommandContext(t.Context(), process.NeedOracle(t).Etcdutl, "snapshot", "restore", path,
+	out, err := exec.CommandContext(t.Context(), need.Oracle(t).Etcdutl, "snapshot", "restore", path,
 		"--skip-hash-check", "--data-dir", dir, "--name=m1", "--initial-cluster=m1="+d.Peer,
 		"--initial-advertise-peer-urls", d.Peer).CombinedOutput()
 	if err != nil {

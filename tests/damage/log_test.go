@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -124,8 +124,8 @@ func TestSnapshotFileSweep(t *testing.T) {
 // forEachLogWriter runs test with each program whose logs this version must recover.
 func forEachLogWriter(t *testing.T, test func(t *testing.T, program string)) {
 	t.Run("this version", func(t *testing.T) { test(t, testkit.Sluice(t)) })
-	process.ForEachRelease(t, test)
-	t.Run("etcd", func(t *testing.T) { test(t, process.NeedOracle(t).Etcd) })
+	need.ForEachRelease(t, test)
+	t.Run("etcd", func(t *testing.T) { test(t, need.Oracle(t).Etcd) })
 }
 
 // holeAt zeroes the aligned 4 KiB block of the first segment that holds a key.

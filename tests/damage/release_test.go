@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -14,7 +14,7 @@ import (
 func upgradeAndRollBack(t *testing.T, test func(t *testing.T, writer, reader string)) {
 	longtest.Only(t)
 	current := testkit.Sluice(t)
-	for _, release := range process.NeedReleases(t)[1:] { // the first has no checksum
+	for _, release := range need.Releases(t)[1:] { // the first has no checksum
 		t.Run("upgrade", func(t *testing.T) { test(t, release, current) })
 		t.Run("rollback", func(t *testing.T) { test(t, current, release) })
 	}
@@ -36,7 +36,7 @@ func TestDatabaseChecksumHoldsAcrossReleases(t *testing.T) {
 // Both cases look like an interrupted write, unless the evidence of later syncs is understood.
 func TestSyncEvidenceOfEveryReleaseIsUsed(t *testing.T) {
 	longtest.Only(t)
-	for _, release := range process.NeedReleases(t)[1:] { // the first leaves no evidence
+	for _, release := range need.Releases(t)[1:] { // the first leaves no evidence
 		checkSyncEvidence(t, release)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // qemu-user keeps the host's memory ordering, so this cannot find a race that needs arm64's weaker one.
 func TestArm64ClusterSurvivesTheLossOfItsLeader(t *testing.T) {
 	t.Parallel()
-	release, program := need(t, buildDir, "arm64"), filepath.Join(t.TempDir(), "sluice")
+	release, program := artifact(t, buildDir, "arm64"), filepath.Join(t.TempDir(), "sluice")
 	script := fmt.Appendf(nil, "#!/bin/sh\nexec qemu-aarch64 '%s/sluice' \"$@\"\n", release)
 	must(t, os.WriteFile(program, script, 0o700))
 	c := testkit.StartCluster(t, testkit.Spec{

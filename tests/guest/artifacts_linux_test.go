@@ -93,8 +93,8 @@ var buildDir = sync.OnceValues(func() (_ string, err error) {
 
 func removeBuilds() { _ = os.RemoveAll(builds) }
 
-// need returns the only file in one of the directories above that matches pattern.
-func need(t *testing.T, provide func() (string, error), pattern string) string {
+// artifact returns the only file in one of the directories above that matches pattern.
+func artifact(t *testing.T, provide func() (string, error), pattern string) string {
 	t.Helper()
 	must(t, installTools())
 	dir, err := provide()

@@ -13,10 +13,10 @@ func TestKubeletInstallsChangesAndRestoresTheChart(t *testing.T) {
 
 func TestKubeletRecoversTheChartWithTLSAndAuthentication(t *testing.T) {
 	t.Parallel()
-	c, old := startCluster(t), testkit.Member(t, need(t, buildDir, "amd64/sluice"))
+	c, old := startCluster(t), testkit.Member(t, artifact(t, buildDir, "amd64/sluice"))
 	testkit.Start(t, old)
 	must(t, host(c.dir, `"$@" put key saved; "$@" snapshot save snapshot.db`,
-		need(t, buildDir, "amd64/etcdctl"), "--endpoints="+old.Client, "--dial-timeout=1m", "--command-timeout=1m"))
+		artifact(t, buildDir, "amd64/etcdctl"), "--endpoints="+old.Client, "--dial-timeout=1m", "--command-timeout=1m"))
 	c.run(t, secureChartSteps(t)...)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // kubernetesDir holds Kubernetes' programs, Helm and CoreDNS in conda/bin.
@@ -31,9 +32,9 @@ var crictlDir = sync.OnceValues(func() (string, error) {
 // nodeFiles returns the release, the kubelet and further programs of kubernetesDir, for filesDisk.
 func nodeFiles(t *testing.T, programs ...string) map[string]string {
 	t.Helper()
-	files := map[string]string{"release": need(t, buildDir, "amd64")}
+	files := map[string]string{"release": artifact(t, buildDir, "amd64")}
 	for _, name := range append(programs, "kubelet") {
-		files[name] = need(t, kubernetesDir, "conda/bin/"+name)
+		files[name] = artifact(t, kubernetesDir, "conda/bin/"+name)
 	}
 	return files
 }
@@ -48,7 +49,7 @@ type cluster struct {
 
 func startCluster(t *testing.T) *cluster {
 	t.Helper()
-	c := &cluster{dir: t.TempDir(), bin: need(t, kubernetesDir, "conda/bin")}
+	c := &cluster{dir: t.TempDir(), bin: artifact(t, kubernetesDir, "conda/bin")}
 	// The guest's clock falls behind the host's, so a later certificate would not be valid yet.
 	must(t, host(c.dir, `. "$1"; for dir in client peer; do certificate $dir secure restored; done`, helmPrelude()))
 	api := c.startControlPlane(t)
@@ -57,7 +58,7 @@ func startCluster(t *testing.T) *cluster {
 		files[name] = filepath.Join(c.dir, name)
 	}
 	// With restrict=on, the guest reaches nothing but the API server.
-	_, port, _ := strings.Cut(process.NeedAddress(t), ":")
+	_, port, _ := strings.Cut(need.Address(t), ":")
 	network := fmt.Sprintf("user,id=host,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:%s-:%s,"+
 		"guestfwd=tcp:10.0.2.100:443-cmd:socat - TCP:%s", port, port, strings.TrimPrefix(api.URL, "https://"))
 	c.node = boot(t, asNode, filesDisk(t, files),
@@ -80,7 +81,7 @@ func startCluster(t *testing.T) *cluster {
 
 func (c *cluster) startControlPlane(t *testing.T) *process.APIServer {
 	t.Helper()
-	store := testkit.Member(t, need(t, buildDir, "amd64/sluice"))
+	store := testkit.Member(t, artifact(t, buildDir, "amd64/sluice"))
 	testkit.Start(t, store)
 	api, err := process.NewAPIServer(filepath.Join(c.bin, "kube-apiserver"), c.dir, store,
 		"--kubelet-preferred-address-types=Hostname", "--disable-admission-plugins=TaintNodesByCondition")

@@ -6,8 +6,8 @@ import "testing"
 func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 	t.Parallel()
 	m := boot(t, withSystemd, filesDisk(t, map[string]string{
-		"release": need(t, buildDir, "amd64"), "rclone": needRclone(t),
-		"previous.tar.gz": need(t, previousDir, "sluice-*.tar.gz"),
+		"release": artifact(t, buildDir, "amd64"), "rclone": needRclone(t),
+		"previous.tar.gz": artifact(t, previousDir, "sluice-*.tar.gz"),
 	}))
 	m.step(t, "start the previous release", `
 		echo 'members=$(echo sluice-m{1,2,3}-1) PATH=$PATH:/mnt/release

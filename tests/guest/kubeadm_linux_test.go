@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func TestKubeletMigratesRestoresAndRollsBackTheStaticPod(t *testing.T) {
 	t.Parallel()
 	steps := staticPodSteps(t)
 	files := nodeFiles(t, "kubeadm")
-	files["crictl"], files["etcd"] = need(t, crictlDir, "crictl"), process.NeedOlder(t, "3.6").Etcd
+	files["crictl"], files["etcd"] = artifact(t, crictlDir, "crictl"), need.Older(t, "3.6").Etcd
 	m := boot(t, asNode, filesDisk(t, files))
 	for _, s := range steps {
 		m.step(t, s.name, s.script)

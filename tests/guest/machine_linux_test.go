@@ -36,7 +36,7 @@ const kernelArgs = "console=ttyS0 quiet norandmaps nokaslr mitigations=off nowat
 func filesDisk(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, host(".", `cp -r testdata "$1/files"; cp "$2" "$1/files"`, dir, need(t, buildDir, "load")))
+	must(t, host(".", `cp -r testdata "$1/files"; cp "$2" "$1/files"`, dir, artifact(t, buildDir, "load")))
 	for name, path := range files {
 		must(t, host(dir, `mkdir -p "$(dirname "files/$2")"; cp -rL "$1" "files/$2"`, path, name))
 	}
@@ -72,10 +72,10 @@ func boot(t *testing.T, mode bootMode, files string, qemuArgs ...string) *machin
 	m.emulator = process.Command("qemu-system-x86_64", slices.Concat(strings.Fields(`
 		-accel tcg,tb-size=512 -machine q35,sata=off,smbus=off -cpu qemu64 -m 3072 -nic none -nodefaults -display none
 		-device virtio-rng-pci -device virtio-serial-pci -device virtserialport,chardev=agent`), []string{
-		"-kernel", need(t, imageDir, "vmlinuz"), "-initrd", need(t, imageDir, "initrd"),
+		"-kernel", artifact(t, imageDir, "vmlinuz"), "-initrd", artifact(t, imageDir, "initrd"),
 		"-append", kernelArgs + " boot_mode=" + string(mode),
 		"-serial", "file:" + m.console, "-chardev", "socket,id=agent,path=" + l.Addr().String(),
-		"-drive", "format=raw,if=virtio,cache=unsafe,snapshot=on,file=" + need(t, imageDir, "root.img"),
+		"-drive", "format=raw,if=virtio,cache=unsafe,snapshot=on,file=" + artifact(t, imageDir, "root.img"),
 		"-drive", "format=raw,if=virtio,readonly=on,file=" + files,
 	}, qemuArgs), "")
 	must(t, m.emulator.Spawn())

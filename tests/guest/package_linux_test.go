@@ -5,7 +5,7 @@ import "testing"
 func TestPackageKeepsDataAcrossUpgradeAndPurge(t *testing.T) {
 	t.Parallel()
 	m := boot(t, withSystemd, filesDisk(t, map[string]string{
-		"previous.deb": need(t, previousDir, "sluice_*.deb"), "sluice.deb": need(t, buildDir, "dist/*_amd64.deb"),
+		"previous.deb": artifact(t, previousDir, "sluice_*.deb"), "sluice.deb": artifact(t, buildDir, "dist/*_amd64.deb"),
 	}))
 	m.step(t, "run the previous release", `
 		apt install /mnt/previous.deb
@@ -37,7 +37,7 @@ func TestPackageKeepsDataAcrossUpgradeAndPurge(t *testing.T) {
 
 func TestPackageUnitSurvivesSignalsAndABurstUnderLimits(t *testing.T) {
 	t.Parallel()
-	m := boot(t, withSystemd, filesDisk(t, map[string]string{"sluice.deb": need(t, buildDir, "dist/*_amd64.deb")}))
+	m := boot(t, withSystemd, filesDisk(t, map[string]string{"sluice.deb": artifact(t, buildDir, "dist/*_amd64.deb")}))
 	m.step(t, "MemoryHigh is a memory limit", `
 		dpkg -i /mnt/sluice.deb
 		systemctl set-property sluice MemoryHigh=300M

@@ -23,7 +23,7 @@ type powerRig struct {
 }
 
 func newPowerRig(t *testing.T, fileSystem, flags string) *powerRig {
-	files := filesDisk(t, map[string]string{"sluice": need(t, buildDir, "amd64/sluice")})
+	files := filesDisk(t, map[string]string{"sluice": artifact(t, buildDir, "amd64/sluice")})
 	return &powerRig{fileSystem: fileSystem, flags: flags, files: files, disk: newVolatileDisk(1 << 30)}
 }
 

@@ -51,7 +51,7 @@ func needRclone(t *testing.T) string {
 func TestPackageRunsTheProductionPageAndSurvivesAReboot(t *testing.T) {
 	t.Parallel()
 	m := boot(t, withSystemd, filesDisk(t, map[string]string{
-		"sluice.deb": need(t, buildDir, "dist/*_amd64.deb"), "rclone": needRclone(t),
+		"sluice.deb": artifact(t, buildDir, "dist/*_amd64.deb"), "rclone": needRclone(t),
 	}))
 	m.step(t, "installing does not start the member", `
 		apt install /mnt/sluice.deb

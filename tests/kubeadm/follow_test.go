@@ -15,8 +15,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // kubectl stands in for the two commands that docs/undo.md uses.
@@ -42,7 +42,7 @@ func (c controlPlane) follow(script string, pairs ...string) (string, int) {
 	}
 	bin := c.TempDir()
 	check(c, os.Symlink(testkit.Sluice(c), filepath.Join(bin, "sluice")))
-	check(c, os.Symlink(process.NeedOracle(c).Etcdctl, filepath.Join(bin, "etcdctl")))
+	check(c, os.Symlink(need.Oracle(c).Etcdctl, filepath.Join(bin, "etcdctl")))
 	api, err := url.Parse(c.api.URL)
 	check(c, err)
 	asAdministrator := httputil.NewSingleHostReverseProxy(api)

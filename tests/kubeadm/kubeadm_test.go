@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -32,11 +33,11 @@ type programs struct {
 }
 
 func needPrograms(t *testing.T) (p programs) {
-	p.kubeadm, p.apiServer = process.NeedKubeadm(t)
-	p.etcdImage, p.sluiceImage = filepath.Dir(process.NeedOlder(t, "3.6").Etcd), t.TempDir()
+	p.kubeadm, p.apiServer = need.Kubeadm(t)
+	p.etcdImage, p.sluiceImage = filepath.Dir(need.Older(t, "3.6").Etcd), t.TempDir()
 	check(t, os.Symlink(testkit.Sluice(t), filepath.Join(p.sluiceImage, "etcd")))
 	check(t, os.Symlink(testkit.Sluice(t), filepath.Join(p.sluiceImage, "sluice")))
-	p.path = filepath.Dir(process.NeedOracle(t).Etcdctl) + ":" + p.sluiceImage + ":" + os.Getenv("PATH")
+	p.path = filepath.Dir(need.Oracle(t).Etcdctl) + ":" + p.sluiceImage + ":" + os.Getenv("PATH")
 	return p
 }
 

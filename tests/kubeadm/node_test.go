@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 const (
@@ -36,7 +37,7 @@ func newNode(t *testing.T, number int) *node {
 	pairs := []string{"/etc/kubernetes", n.root + "/etc/kubernetes", "/var/lib", n.root + "/var/lib"}
 	pairs = append(pairs, backupPath, n.root+backupPath)
 	for _, address := range []string{"127.0.0.1:2379", "127.0.0.1:2381", n.ip + ":2379", n.ip + ":2380"} {
-		pairs = append(pairs, address, process.NeedAddress(t))
+		pairs = append(pairs, address, need.Address(t))
 	}
 	n.local = strings.NewReplacer(pairs...)
 	check(t, os.MkdirAll(n.local.Replace("/var/lib/etcd"), 0o700))

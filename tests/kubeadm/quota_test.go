@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -16,7 +16,7 @@ import (
 func TestAPIServerWritesSeveralTimesTheQuotaInQuotaMode(t *testing.T) {
 	longtest.Only(t)
 	const quota, objectBytes = 16 << 20, 80 << 10
-	_, apiServer := process.NeedKubeadm(t)
+	_, apiServer := need.Kubeadm(t)
 	member := testkit.StartMember(t, "--auto-compaction-mode=quota", fmt.Sprint("--quota-backend-bytes=", quota))
 	api := startAPIServer(t, apiServer, member.Client, "--etcd-compaction-interval=10s")
 	tr := startTraffic(t, api)

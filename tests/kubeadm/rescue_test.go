@@ -19,6 +19,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -57,7 +58,7 @@ func controllerManager(t *testing.T, apiServer string) string {
 }
 
 func startWithControllers(t *testing.T, encryption string, controllerFlags ...string) controlPlane {
-	_, apiServer := process.NeedKubeadm(t)
+	_, apiServer := need.Kubeadm(t)
 	c := controlPlane{T: t, archive: t.TempDir(), dir: t.TempDir()}
 	c.member = testkit.StartMember(t, "--archive-url="+c.archive)
 	c.encryption = filepath.Join(t.TempDir(), "encryption.yaml")

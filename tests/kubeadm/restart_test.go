@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -14,7 +14,7 @@ func TestAPIServerWatchKeepsUpThroughARollingRestart(t *testing.T) {
 	longtest.Only(t)
 	// The lag is counted in writes, which a slow machine delays too. A member drains for as long as 140 of them take.
 	const lagAllowed = 50
-	_, apiServer := process.NeedKubeadm(t)
+	_, apiServer := need.Kubeadm(t)
 	cluster := testkit.StartCluster(t, testkit.Spec{Size: 3})
 	tr := startTraffic(t, startAPIServer(t, apiServer, strings.Join(cluster.Endpoints(), ",")))
 	tr.awaitProgress()

@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -130,7 +130,7 @@ func tells(t *testing.T, program string, flags ...string) (list []told) {
 // What etcd tells of a request in a span of its own, with the events on its way through consensus, Sluice tells too.
 func TestSpansAsEtcd(t *testing.T) {
 	longtest.Only(t)
-	tools := process.NeedOracle(t)
+	tools := need.Oracle(t)
 	program := testkit.Sluice(t)
 	// A request that is traced for being slow or queued has further attributes, which give the reason.
 	want, got := tells(t, tools.Etcd), tells(t, program, "--trace-slow=0", "--trace-queued=0")

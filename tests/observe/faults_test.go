@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -77,7 +78,7 @@ func startFaulty(t *testing.T, links bool, flags []string, prepare func(*process
 func TestSlowFsync(t *testing.T) {
 	c := startFaulty(t, false, []string{"--trace-slow=150ms", "--raft-unsynced-bytes=0"}, func(p *process.Cluster) {
 		if err := p.Members[0].DelaySyncs(t.Context(), fault); errors.Is(err, process.ErrCannotDelay) {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		} else if err != nil {
 			t.Fatal(err)
 		}

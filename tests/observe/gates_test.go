@@ -15,6 +15,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/gates"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -123,7 +124,7 @@ func TestGatesShowOnTheMemberThatIsHeld(t *testing.T) {
 		slow.Extra = append(slow.Extra, "--mailbox-persist=1", "--flight-bytes=1KiB", "--mailbox-propose=1",
 			"--memory-limit=300MiB", "--admission-shares=prefix=quota/:keys-max=1")
 		if err := slow.DelaySyncs(t.Context(), 20*time.Millisecond); errors.Is(err, process.ErrCannotDelay) {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		} else if err != nil {
 			t.Fatal(err)
 		}

@@ -8,12 +8,13 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // A proposal that is sampled carries its trace context in its entry. To a real etcd among the members, leading or not,
 // that is nothing: it applies the entry as the others do, and the trace has the spans of those.
 func TestTracedBesideEtcd(t *testing.T) {
-	tools := process.NeedOracle(t)
+	tools := need.Oracle(t)
 	program := testkit.Sluice(t)
 	r := newReceiver(t)
 	c := startOf(t, []string{program, program, tools.Etcd}, false, nil, func(p *process.Cluster) {

@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -26,13 +27,13 @@ type monitoring struct{ collector, query, spanMetrics, prometheus string }
 func startMonitoring(t *testing.T) monitoring {
 	program, err := process.JaegerProgram()
 	testkit.Check(t, err)
-	m := monitoring{process.NeedAddress(t), process.NeedAddress(t), process.NeedAddress(t), process.NeedAddress(t)}
+	m := monitoring{need.Address(t), need.Address(t), need.Address(t), need.Address(t)}
 	jaeger := process.Command(program, []string{
 		"--config=" + filepath.Join(process.Root(), "deploy", "jaeger.yaml"),
 		"--set=receivers.otlp.protocols.grpc.endpoint=" + m.collector,
-		"--set=receivers.otlp.protocols.http.endpoint=" + process.NeedAddress(t),
+		"--set=receivers.otlp.protocols.http.endpoint=" + need.Address(t),
 		"--set=extensions.jaeger_query.http.endpoint=" + m.query,
-		"--set=extensions.jaeger_query.grpc.endpoint=" + process.NeedAddress(t),
+		"--set=extensions.jaeger_query.grpc.endpoint=" + need.Address(t),
 		"--set=exporters.prometheus.endpoint=" + m.spanMetrics, "--set=connectors.spanmetrics.metrics_flush_interval=1s",
 	}, "http://"+m.query)
 	jaeger.Env = []string{"OTEL_TRACES_SAMPLER=always_off", "PROMETHEUS_URL=http://" + m.prometheus}
@@ -49,7 +50,7 @@ func startMonitoring(t *testing.T) monitoring {
 func (m monitoring) scrape(t *testing.T, members []string) {
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	dir, targets := t.TempDir(), strings.ReplaceAll(strings.Join(append(members, m.spanMetrics), ", "), "http://", "")
 	config := "scrape_configs: [{job_name: etcd, scrape_interval: 1s, static_configs: [{targets: [" + targets + "]}]}]"
@@ -112,7 +113,7 @@ func TestJaegersMonitorShowsASlowSyncAndExemplarsLeadToTraces(t *testing.T) {
 		"--distributed-tracing-sampling-rate=1000000",
 	}, func(p *process.Cluster) {
 		if err := p.Members[0].DelaySyncs(t.Context(), fault); errors.Is(err, process.ErrCannotDelay) {
-			process.SkipMissing(t, err)
+			need.SkipMissing(t, err)
 		} else if err != nil {
 			t.Fatal(err)
 		}

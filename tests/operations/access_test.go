@@ -15,8 +15,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 func TestDeniedWritesNeitherUseNorRevealAPrefixsRule(t *testing.T) {
@@ -92,10 +93,10 @@ func wantPage(t *testing.T, url string, cfg *tls.Config, status int, noLogin str
 
 func TestThePageOnMetricsURLsNeedsRootsCertificateOrIsOff(t *testing.T) {
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	root, app := ca.Issue(t, "root").TLS(ca), ca.Issue(t, "app").TLS(ca)
 	d := secureCluster(t, root, newSecrets(t, inPlace, ca, ca.Issue(t, "member"))).Members[0]
-	plain, secure := "http://"+process.NeedAddress(t), "https://"+process.NeedAddress(t)
+	plain, secure := "http://"+need.Address(t), "https://"+need.Address(t)
 	d.Extra = append(d.Extra, "--listen-metrics-urls="+plain+","+secure)
 	startDaemon(t, d)
 	enableAuth(t, d)

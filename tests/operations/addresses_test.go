@@ -10,6 +10,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func TestMembersThatWereFirstStartedAloneReportEachOther(t *testing.T) {
@@ -79,7 +80,7 @@ func TestMemberBehindARefusingProxyIsNotReadyAndNamesIt(t *testing.T) {
 
 func TestUnusualButHealthyClustersHaveNoFinding(t *testing.T) {
 	for name, prepare := range map[string]func(*testing.T, *process.Cluster){
-		"beside etcd": func(t *testing.T, c *process.Cluster) { c.Members[1].Program = process.NeedOracle(t).Etcd },
+		"beside etcd": func(t *testing.T, c *process.Cluster) { c.Members[1].Program = need.Oracle(t).Etcd },
 		"behind NAT":  func(t *testing.T, c *process.Cluster) { check(t, c.Interpose()) },
 		"host names": func(_ *testing.T, c *process.Cluster) {
 			for _, d := range c.Members {
@@ -100,7 +101,7 @@ func TestUnusualButHealthyClustersHaveNoFinding(t *testing.T) {
 			if c.Links != nil {
 				d.Advertised = strings.Replace(c.Members[1].Others[0], "m1=http://127.0.0.1", "http://localhost", 1)
 			}
-			d.Others = append(d.Others, "absent=http://"+process.NeedAddress(t))
+			d.Others = append(d.Others, "absent=http://"+need.Address(t))
 			testkit.Start(t, d)
 			time.Sleep(3 * time.Second) // these findings take three election timeouts
 			awaitNotice(t, d, "OK: ")

@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/internal/text"
 )
@@ -32,7 +33,7 @@ type hostName struct {
 
 func newHostName(t *testing.T, d *process.Daemon) *hostName {
 	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", process.NeedAddress(t))
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", need.Address(t))
 	check(t, err)
 	n := &hostName{url: "http://" + l.Addr().String(), owner: d}
 	n.target.Store(d)
@@ -82,8 +83,8 @@ func TestRenewalsReachTheLeaderOnceItsNameIsCorrectAgain(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]func(testing.TB) string{
 		"sluice":  testkit.Sluice,
-		"release": func(t testing.TB) string { return process.NeedReleases(t)[5] }, // 0.6.0
-		"etcd":    func(t testing.TB) string { return process.NeedOracle(t).Etcd },
+		"release": func(t testing.TB) string { return need.Releases(t)[5] }, // 0.6.0
+		"etcd":    func(t testing.TB) string { return need.Oracle(t).Etcd },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

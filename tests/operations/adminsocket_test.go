@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // tune changes a setting through a member's data directory.
@@ -71,7 +72,7 @@ func TestCopiedDataDirectoryIsIndependent(t *testing.T) {
 
 func TestTuneWorksAcrossReleases(t *testing.T) {
 	t.Parallel()
-	release, current := process.NeedRelease(t), testkit.Sluice(t)
+	release, current := need.FirstRelease(t), testkit.Sluice(t)
 	d := startCluster(t, release).Members[0]
 	check(t, tune(current, d))
 	d.Kill() // leaves a socket in the data directory

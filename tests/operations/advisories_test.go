@@ -16,6 +16,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 // These tests, here and in other packages, cover the advisories for etcd that docs/security.md names:
@@ -87,15 +89,15 @@ func TestNestedPutNeedsAllItsPermissions(t *testing.T) {
 
 func TestRevocationAppliesToAGRPCOnlyPort(t *testing.T) {
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	own, revoked := ca.Issue(t, "member"), ca.Issue(t, "revoked")
 	files := newSecrets(t, inPlace, ca, own)
 	files.write("crl", ca.Revoke(t, revoked))
 	d := testkit.Member(t, testkit.Sluice(t), files.flags("--")...)
-	d.Client, d.Pages, d.TLS = https(d.Client), "https://"+process.NeedAddress(t), own.TLS(ca)
+	d.Client, d.Pages, d.TLS = https(d.Client), "https://"+need.Address(t), own.TLS(ca)
 	d.Extra = append(d.Extra, "--listen-client-http-urls="+d.Pages, "--client-crl-file="+files.path("crl"))
 	testkit.Start(t, d)
-	get := func(ctx context.Context, id *process.Identity) error {
+	get := func(ctx context.Context, id *pki.Identity) error {
 		secure := grpc.WithTransportCredentials(credentials.NewTLS(id.TLS(ca)))
 		conn, err := grpc.NewClient(strings.TrimPrefix(d.Client, "https://"), secure)
 		check(t, err)

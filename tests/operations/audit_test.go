@@ -29,6 +29,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )
@@ -187,7 +188,7 @@ func TestEveryMethodAndRouteLeavesOneAuditLine(t *testing.T) {
 	for _, transport := range []string{"native", "grpc-go"} {
 		t.Run(transport, func(t *testing.T) {
 			t.Parallel()
-			ca := process.NewCA(t, "ca")
+			ca := pki.NewCA(t, "ca")
 			d := testkit.Member(t, testkit.Sluice(t), testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member"))...)
 			d.Client, d.TLS = https(d.Client), ca.Issue(t, "client").TLS(ca)
 			d.Extra = append(d.Extra, "--bcrypt-cost=4", "--transport="+transport, "--max-request-bytes=10000")

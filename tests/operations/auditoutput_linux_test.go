@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -49,7 +50,7 @@ func (m *auditedMember) start() {
 func (m *auditedMember) startAfterMount(arguments string) {
 	m.d.Under = []string{"unshare", "-rm", "sh", "-c", "mount " + arguments + ` && exec "$@"`, "sh"}
 	if out, err := exec.Command("unshare", append(m.d.Under[1:], "true")...).CombinedOutput(); err != nil {
-		process.SkipMissing(m, fmt.Errorf("mount in a namespace: %w: %s", err, out))
+		need.SkipMissing(m, fmt.Errorf("mount in a namespace: %w: %s", err, out))
 	}
 	m.start()
 	m.dir = fmt.Sprint("/proc/", m.d.PID(), "/root", m.dir)
@@ -123,7 +124,7 @@ func TestAuditLinesSurviveLogrotateOrAreCounted(t *testing.T) {
 			m, rules := newAuditedMember(t), filepath.Join(t.TempDir(), "rules")
 			const logrotate = "/usr/sbin/logrotate"
 			if _, err := os.Stat(logrotate); err != nil {
-				process.SkipMissing(t, err)
+				need.SkipMissing(t, err)
 			}
 			check(t, os.Chmod(m.dir, 0o700))
 			check(t, os.WriteFile(rules, []byte(m.path+" {\n"+mode+"\ncompress\nmissingok\nrotate 20\n}\n"), 0o600))

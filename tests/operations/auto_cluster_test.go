@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 )
 
 const auto = "--initial-cluster-state=auto"
@@ -52,14 +53,14 @@ func rootPasswordFlag(t *testing.T, content string) string {
 	return "--initial-root-password-file=" + writtenFile(t, content)
 }
 
-func requireClientCertificates(t *testing.T, ca *process.Identity, members []*process.Daemon) {
+func requireClientCertificates(t *testing.T, ca *pki.Identity, members []*process.Daemon) {
 	giveFlags(members, testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member"))...)
 	for _, d := range members {
 		d.Client, d.TLS = https(d.Client), ca.Issue(t, "client").TLS(ca)
 	}
 }
 
-func requirePeerCertificates(t *testing.T, ca *process.Identity, members []*process.Daemon) {
+func requirePeerCertificates(t *testing.T, ca *pki.Identity, members []*process.Daemon) {
 	giveFlags(members, testkit.TLSFlags(t, "--peer-", ca, ca.Issue(t, "peer"))...)
 	for _, d := range members {
 		d.Peer = https(d.Peer)

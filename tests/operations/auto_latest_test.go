@@ -17,6 +17,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 const latest = "--initial-restore=latest"
@@ -43,7 +45,7 @@ func archiveKey(t *testing.T) (recipient, identity string) {
 
 func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 	t.Parallel()
-	s3, ca := process.NeedS3(t), process.NewCA(t, "ca")
+	s3, ca := need.S3(t), pki.NewCA(t, "ca")
 	url, endpoint := "s3://"+process.S3Bucket+"/cluster", "--archive-endpoint="+s3.Endpoint
 	recipient, identity := archiveKey(t)
 	all := autoMembers(t, 3, latest, "--archive-url="+url, endpoint, recipient, identity)

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -35,7 +36,7 @@ func TestClusterChangesByItselfUnderLoad(t *testing.T) {
 }
 
 func (l *life) run() {
-	t, ca := l.t, process.NewCA(l.t, "ca")
+	t, ca := l.t, pki.NewCA(l.t, "ca")
 	all := autoMembers(t, 5, rootPasswordFlag(t, password+"\n"))
 	requireClientCertificates(t, ca, all)
 	requirePeerCertificates(t, ca, all)

@@ -9,6 +9,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -69,7 +70,7 @@ func TestRestartedLearnerSaysThatItWaitsForItsPromotion(t *testing.T) {
 	check(t, learner.Stop())
 	check(t, voters[2].Stop()) // a promotion would now raise the quorum to all live voters
 
-	metrics := "http://" + process.NeedAddress(t)
+	metrics := "http://" + need.Address(t)
 	giveFlags(all[3:], "--learner-role=voter", "--listen-metrics-urls="+metrics)
 	spawnAll(t, learner)
 	const why = "waits for the leader to promote it"

@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/s3dir"
 )
 
@@ -94,7 +95,7 @@ func TestEmptyMembersWaitUntilTheirStoreResponds(t *testing.T) {
 
 func TestEmptyMemberWaitsWhileItsStoreIsUnreachable(t *testing.T) {
 	t.Parallel()
-	s3 := process.NeedS3(t)
+	s3 := need.S3(t)
 	d := autoMembers(t, 1, "--archive-url=s3://"+process.S3Bucket+"/cluster", "--archive-endpoint="+s3.Endpoint)[0]
 	d.Env = s3.Env()
 	s3.Kill()

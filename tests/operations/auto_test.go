@@ -16,6 +16,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 func TestEmptiedMajorityWaitsAndSaysWhy(t *testing.T) {
@@ -73,14 +75,14 @@ func TestNobodyJoinsWhoCouldNotReadTheData(t *testing.T) {
 	}{
 		"password": {"root", unverified, func(*testing.T, []*process.Daemon) {}},
 		"client certificates": {"", unverified, func(t *testing.T, all []*process.Daemon) {
-			requireClientCertificates(t, process.NewCA(t, "ca"), all)
+			requireClientCertificates(t, pki.NewCA(t, "ca"), all)
 		}},
 		"self-signed peers": {"root", unverified, func(_ *testing.T, all []*process.Daemon) {
 			(&process.Cluster{Members: all}).SecurePeers()
 		}},
 		"a plaintext port beside a verified one": {"root", unverified, func(t *testing.T, all []*process.Daemon) {
-			requirePeerCertificates(t, process.NewCA(t, "ca"), all)
-			giveFlags(all[:1], "--listen-peer-urls="+all[0].Peer+",http://"+process.NeedAddress(t))
+			requirePeerCertificates(t, pki.NewCA(t, "ca"), all)
+			giveFlags(all[:1], "--listen-peer-urls="+all[0].Peer+",http://"+need.Address(t))
 		}},
 		"another token": {"", "--initial-cluster-token differs", func(_ *testing.T, all []*process.Daemon) {
 			giveFlags(all[1:], "--initial-cluster-token=other")
@@ -158,7 +160,7 @@ func TestMemberFindsAClusterThatHasOutgrownItsList(t *testing.T) {
 	putRevision(t, connect(t, "", all[0]), "kept")
 	awaitFinding(t, "could found a second cluster", "--data-dir", all[0].Dir)
 	loseDisks(t, all[0])
-	all[0].Others = []string{"silent=http://" + process.NeedAddress(t)} // it then listens for as long as it takes
+	all[0].Others = []string{"silent=http://" + need.Address(t)} // it then listens for as long as it takes
 	spawnAll(t, all[0])
 	awaitVoters(t, "", all...)
 	wantKeyNames(t, "kept", all[0])
@@ -241,8 +243,8 @@ func TestClusterIsFoundedFromAPointOfAnArchive(t *testing.T) {
 }
 
 func TestSwitchToAutoAndBack(t *testing.T) {
-	release := process.NeedReleases(t)[5] // the last one without auto
-	for name, older := range map[string]string{"etcd": process.NeedOracle(t).Etcd, "release": release} {
+	release := need.Releases(t)[5] // the last one without auto
+	for name, older := range map[string]string{"etcd": need.Oracle(t).Etcd, "release": release} {
 		roll := func(t *testing.T, members []*process.Daemon, program, state string) {
 			for _, d := range members {
 				check(t, d.Stop())

@@ -15,6 +15,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -153,7 +154,7 @@ func TestEmptiedStoreTakesWritesAgain(t *testing.T) {
 func TestEmptiedClusterRecoversRepeatedlyAndOpensInEtcd(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	c, client := startWithSmallQuota(t, 3)
 	stop := keepWriting(t, client)
 	for range 2 { // the second round is within the hour

@@ -20,6 +20,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -165,10 +166,10 @@ func TestRestoreEndsOldWatches(t *testing.T) {
 func TestBackupTakenUnderLoadRestores(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, tools, release, dir := testkit.Sluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
-	second, third, latest := process.NeedReleases(t)[1], process.NeedReleases(t)[2], process.NeedLatestRelease(t)
-	fourth, fifth, sixth := process.NeedReleases(t)[3], process.NeedReleases(t)[4], process.NeedReleases(t)[5]
-	seventh, eighth, ninth := process.NeedReleases(t)[6], process.NeedReleases(t)[7], process.NeedReleases(t)[8]
+	sluice, tools, release, dir := testkit.Sluice(t), need.Oracle(t), need.FirstRelease(t), t.TempDir()
+	second, third, latest := need.Releases(t)[1], need.Releases(t)[2], need.LatestRelease(t)
+	fourth, fifth, sixth := need.Releases(t)[3], need.Releases(t)[4], need.Releases(t)[5]
+	seventh, eighth, ninth := need.Releases(t)[6], need.Releases(t)[7], need.Releases(t)[8]
 	source := newQuickCluster(t, []string{sluice, sluice, sluice},
 		"--backup-dir="+dir, "--backup-interval=300ms", "--backup-keep=2")
 	check(t, source.Start(t.Context()))
@@ -254,7 +255,7 @@ func wantBackupState(t *testing.T, d *process.Daemon, keys string, revision int6
 func TestRestoreAcceptsSavedSnapshots(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
+	sluice, etcd := testkit.Sluice(t), need.Oracle(t).Etcd
 	for _, programs := range [][]string{{etcd, sluice}, {sluice, etcd}} {
 		source := newQuickCluster(t, programs[:1])
 		check(t, source.Start(t.Context()))

@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -52,7 +53,7 @@ func TestStoredPeerURLsMayHaveBracketedIPv4Addresses(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
-	c := doctorCluster(t, process.NeedOlder(t, "3.6").Etcd, 2)
+	c := doctorCluster(t, need.Older(t, "3.6").Etcd, 2)
 	writeForDoctor(t, c)
 	awaitClusterVersion(t, "3.6", c.Members...)
 	stopMembers(t, c.Members...)
@@ -69,7 +70,7 @@ func TestStoredPeerURLsMayHaveBracketedIPv4Addresses(t *testing.T) {
 // The current Go client rejects the brackets itself, so the requests bypass its checks.
 func TestMembershipChangesDropBracketsThatEtcdCannotApply(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, testkit.Sluice(t), process.NeedOracle(t).Etcd)
+	c := startCluster(t, testkit.Sluice(t), need.Oracle(t).Etcd)
 	cluster := pb.NewClusterClient(connect(t, "", c.Members[0]).ActiveConnection())
 	unused := newCluster(t, "", "").Members
 	added, err := cluster.MemberAdd(bounded(t),

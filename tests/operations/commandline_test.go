@@ -9,8 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 // terminal runs sluice in an empty directory, with only the given variables.
@@ -53,7 +54,7 @@ func (s terminal) json(want int, line string, texts ...string) {
 
 func TestEveryCommandWorksWithEtcdctlsVariables(t *testing.T) {
 	t.Parallel()
-	ca, archive := process.NewCA(t, "ca"), t.TempDir()
+	ca, archive := pki.NewCA(t, "ca"), t.TempDir()
 	files := newSecrets(t, inPlace, ca, ca.Issue(t, "member"))
 	c := secureCluster(t, ca.Issue(t, "root").TLS(ca), files, files, files)
 	for _, d := range c.Members {
@@ -103,7 +104,7 @@ func TestEveryCommandWorksWithEtcdctlsVariables(t *testing.T) {
 	app.run(1, "usage", "permission denied")
 	secure.with("SLUICE_DEFAULT_ENDPOINT="+strings.TrimPrefix(first.Client, "https://")).run(0, "usage")
 
-	otherCA := process.NewCA(t, "other")
+	otherCA := pki.NewCA(t, "other")
 	other := secure.with("ETCDCTL_CACERT=" + newSecrets(t, inPlace, otherCA, otherCA.Issue(t, "root")).path("ca"))
 	for _, command := range []string{"status", "history k", "bench"} {
 		at := command + " --endpoints "
@@ -122,7 +123,7 @@ func TestEveryCommandWorksWithEtcdctlsVariables(t *testing.T) {
 
 func TestCommandsWithoutTLSNameTheWrongPortOrScheme(t *testing.T) {
 	t.Parallel()
-	metrics := "http://" + process.NeedAddress(t)
+	metrics := "http://" + need.Address(t)
 	d := testkit.StartMember(t, "--listen-metrics-urls="+metrics)
 	s := terminal{t, []string{"ETCDCTL_DIAL_TIMEOUT=1m", "ETCDCTL_COMMAND_TIMEOUT=1m"}}
 	for _, command := range []string{"status", "tune", "history k", "bench"} {
@@ -139,7 +140,7 @@ func TestInvalidArgumentsHaveExitStatus2(t *testing.T) {
 	s := terminal{t, nil}
 	for _, command := range []string{"status", "tune", "usage", "history k", "revert --prefix k --to-revision 1",
 		"archive base", "bench"} {
-		s.run(2, command+" --endpoints "+process.NeedAddress(t)+" --cacert missing", "read --cacert")
+		s.run(2, command+" --endpoints "+need.Address(t)+" --cacert missing", "read --cacert")
 		s.run(2, command+" --endpoints ftp://host:1", "endpoint")
 		s.run(2, command+" --nothing", "nothing")
 	}

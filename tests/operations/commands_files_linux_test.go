@@ -23,6 +23,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 )
 
 // stopOnceFilled starts cmd, and stops its process at a moment when it has a file with content open in dir. It
@@ -169,7 +170,7 @@ func TestManualTakesARevertBackWhateverItsKeys(t *testing.T) {
 	cmd := exec.CommandContext(bounded(t), "sh", "-ec",
 		strings.ReplaceAll(string(recipe), "127.0.0.1:2379", u.member.Client))
 	cmd.Dir = dir
-	cmd.Env = []string{"PATH=" + filepath.Dir(process.NeedOracle(t).Etcdctl) + ":" + os.Getenv("PATH")}
+	cmd.Env = []string{"PATH=" + filepath.Dir(need.Oracle(t).Etcdctl) + ":" + os.Getenv("PATH")}
 	printed, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Errorf("the recipe gives %v:\n%s", err, printed)
@@ -251,7 +252,7 @@ func restoreWithoutRoomForACopy(t *testing.T, backup, call string) *process.Daem
 	external.Need(t)
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	d := newCluster(t, testkit.Sluice(t)).Members[0]
 	out, err := exec.CommandContext(bounded(t), strace, "-f", "-o", os.DevNull, "-e", "inject="+call+":error=ENOSPC",

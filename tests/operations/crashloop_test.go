@@ -10,6 +10,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -44,7 +45,7 @@ func TestCrashesOfAllMembersAreReportedUntilAnOrderlyRestart(t *testing.T) {
 func TestCrashesThatAReleaseCountedSurviveTheUpgrade(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, release := range process.NeedReleases(t)[9:] { // those with the file
+	for _, release := range need.Releases(t)[9:] { // those with the file
 		d := testkit.Member(t, release)
 		for range 3 {
 			testkit.Start(t, d)
@@ -60,7 +61,7 @@ func TestCrashesThatAReleaseCountedSurviveTheUpgrade(t *testing.T) {
 func TestRollingRestartsAndTransfersAreQuietButLostLeadersAreNot(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	release := process.NeedLatestRelease(t)
+	release := need.LatestRelease(t)
 	c := testkit.StartCluster(t, testkit.Spec{Programs: []string{release, release, release}})
 	wantQuiet := func(d *process.Daemon) {
 		t.Helper()

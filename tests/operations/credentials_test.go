@@ -29,6 +29,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 	"sluice/runtime/longtest"
 )
 
@@ -49,7 +50,7 @@ type secrets struct {
 	files map[string][]byte
 }
 
-func newSecrets(t *testing.T, how replacement, ca, own *process.Identity) *secrets {
+func newSecrets(t *testing.T, how replacement, ca, own *pki.Identity) *secrets {
 	s := &secrets{t: t, dir: t.TempDir(), how: how, files: map[string][]byte{}}
 	s.trust(ca)
 	s.present(own)
@@ -83,7 +84,7 @@ func (s *secrets) write(name string, content []byte) {
 	}
 }
 
-func (s *secrets) trust(cas ...*process.Identity) {
+func (s *secrets) trust(cas ...*pki.Identity) {
 	var bundle []byte
 	for _, ca := range cas {
 		bundle = append(bundle, ca.CertPEM...)
@@ -91,7 +92,7 @@ func (s *secrets) trust(cas ...*process.Identity) {
 	s.write("ca", bundle)
 }
 
-func (s *secrets) present(id *process.Identity) {
+func (s *secrets) present(id *pki.Identity) {
 	s.write("cert", id.CertPEM)
 	s.write("key", id.KeyPEM)
 }
@@ -170,10 +171,10 @@ func expectGauge(t *testing.T, url string, cfg *tls.Config, name, file string, w
 
 func TestEveryListenerFollowsItsFiles(t *testing.T) {
 	t.Parallel()
-	oldCA, newCA := process.NewCA(t, "old"), process.NewCA(t, "new")
+	oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 	files := newSecrets(t, bySymlink, oldCA, oldCA.Issue(t, ""))
 	files.write("crl", oldCA.Revoke(t))
-	resuming := func(id *process.Identity) *tls.Config {
+	resuming := func(id *pki.Identity) *tls.Config {
 		cfg := id.TLS(oldCA, newCA)
 		cfg.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 		return cfg
@@ -193,7 +194,7 @@ func TestEveryListenerFollowsItsFiles(t *testing.T) {
 	urls := []string{d.Client, d.Peer, metrics, proxy.Client, proxyMetrics}
 
 	// sessions returns a client for each URL that has a ticket, and a function that expects them all to be rejected.
-	sessions := func(id *process.Identity) (expectRejected func()) {
+	sessions := func(id *pki.Identity) (expectRejected func()) {
 		var clients []*tls.Config
 		for _, url := range urls {
 			cfg := resuming(id)
@@ -238,7 +239,7 @@ func TestEveryListenerFollowsItsFiles(t *testing.T) {
 	expectHandshakes(t, true, d.TLS, urls...)
 	expectOldRejected()
 	expectRevokedRejected()
-	for name, id := range map[string]*process.Identity{"cert": own, "ca": newCA, "crl": newCA} {
+	for name, id := range map[string]*pki.Identity{"cert": own, "ca": newCA, "crl": newCA} {
 		expectGauge(t, metrics+"/metrics", d.TLS, "expiry_timestamp_seconds", files.path(name), id.Leaf.NotAfter.Unix())
 		expectGauge(t, metrics+"/metrics", d.TLS, "reload_failing", files.path(name), 0)
 	}
@@ -263,7 +264,7 @@ func TestGeneratedCertificatesAreRenewed(t *testing.T) {
 	d.Client, d.TLS, d.Extra = https(d.Client), &tls.Config{InsecureSkipVerify: true}, append(d.Extra, "--auto-tls")
 	plant := func(dataDir, side string, from, until time.Duration) {
 		dir := filepath.Join(dataDir, "fixtures", side)
-		id := process.NewIdentity(t, nil, "", time.Now().Add(from), time.Now().Add(until))
+		id := pki.NewIdentity(t, nil, "", time.Now().Add(from), time.Now().Add(until))
 		check(t, os.MkdirAll(dir, 0o700))
 		check(t, os.WriteFile(filepath.Join(dir, "cert.pem"), id.CertPEM, 0o600))
 		check(t, os.WriteFile(filepath.Join(dir, "key.pem"), id.KeyPEM, 0o600))
@@ -290,7 +291,7 @@ func TestGeneratedCertificatesAreRenewed(t *testing.T) {
 
 func TestJWTKeysFollowTheirFiles(t *testing.T) {
 	t.Parallel()
-	first := process.NewCA(t, "first")
+	first := pki.NewCA(t, "first")
 	files := newSecrets(t, byRename, first, first)
 	d := newCluster(t, testkit.Sluice(t)).Members[0]
 	d.Extra = append(d.Extra,
@@ -310,7 +311,7 @@ func TestJWTKeysFollowTheirFiles(t *testing.T) {
 		ctx := metadata.AppendToOutgoingContext(bounded(t), rpctypes.TokenFieldNameGRPC, token)
 		return errOf(pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("k")}))
 	}
-	old, second := login(), process.NewCA(t, "second")
+	old, second := login(), pki.NewCA(t, "second")
 	files.write("key", second.KeyPEM)
 	expectGauge(t, d.Client+"/metrics", nil, "reload_failing", files.path("key"), 1)
 	check(t, read(old))
@@ -331,7 +332,7 @@ func TestTraceExporterFollowsItsFiles(t *testing.T) {
 	for _, protocol := range []string{"grpc", "http"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel()
-			oldCA, newCA := process.NewCA(t, "old"), process.NewCA(t, "new")
+			oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 			files := newSecrets(t, byRename, oldCA, oldCA.Issue(t, "old"))
 			var config atomic.Pointer[tls.Config]
 			var caller atomic.Value
@@ -344,7 +345,7 @@ func TestTraceExporterFollowsItsFiles(t *testing.T) {
 					_ = http.NewResponseController(w).Flush()
 				}
 			}))
-			useCA := func(ca *process.Identity) {
+			useCA := func(ca *pki.Identity) {
 				cfg := ca.Issue(t, "collector").TLS(ca)
 				cfg.NextProtos = []string{"h2"}
 				config.Store(cfg)
@@ -391,7 +392,7 @@ func TestTraceExporterFollowsItsFiles(t *testing.T) {
 func TestDiscoveryFollowsItsFiles(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	oldCA, newCA := process.NewCA(t, "old"), process.NewCA(t, "new")
+	oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 	registryFiles := newSecrets(t, byRename, oldCA, oldCA.Issue(t, "registry"))
 	registry := secureCluster(t, oldCA.Issue(t, "admin").TLS(oldCA), registryFiles).Members[0]
 	startDaemon(t, registry)

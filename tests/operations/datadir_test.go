@@ -11,17 +11,18 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
 	t.Parallel()
-	process.ForEachRelease(t, alternateOnOneDirectory)
+	need.ForEachRelease(t, alternateOnOneDirectory)
 }
 
 // alternateOnOneDirectory upgrades a release's data directory, rolls it back, and also opens it with etcd.
 func alternateOnOneDirectory(t *testing.T, release string) {
 	t.Parallel()
-	current, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
+	current, etcd := testkit.Sluice(t), need.Oracle(t).Etcd
 	for name, c := range map[string]struct {
 		flag string
 		kill bool

@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -147,7 +148,7 @@ func TestEmptyMajorityStopsWhenARestoredMemberAppears(t *testing.T) {
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
-	lastWords := map[string]string{sluice: missedRestore, process.NeedOracle(t).Etcd: "permanently removed"}
+	lastWords := map[string]string{sluice: missedRestore, need.Oracle(t).Etcd: "permanently removed"}
 	for program, text := range lastWords {
 		c := newQuickCluster(t, []string{sluice, program, program}, newToken)
 		empty := c.Members[1:]
@@ -166,7 +167,7 @@ func TestEmptyMajorityStopsWhenARestoredMemberAppears(t *testing.T) {
 func TestMinorityThatWasRestoredDifferentlyNeverServes(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, tools, ours := testkit.Sluice(t), process.NeedOracle(t), sluiceRestore(t)
+	sluice, tools, ours := testkit.Sluice(t), need.Oracle(t), sluiceRestore(t)
 	backup, other := twoBackups(t)
 	for name, odd := range map[string]struct {
 		majority, file string
@@ -177,7 +178,7 @@ func TestMinorityThatWasRestoredDifferentlyNeverServes(t *testing.T) {
 		"another file":       {sluice, other, ours, nil},
 		"another bump":       {sluice, backup, ours, []string{"--bump-revision=5"}},
 		"etcdutl":            {sluice, backup, []string{tools.Etcdutl, "snapshot", "restore"}, nil},
-		"the former release": {sluice, backup, []string{process.NeedReleases(t)[1], "restore"}, nil},
+		"the former release": {sluice, backup, []string{need.Releases(t)[1], "restore"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newQuickCluster(t, []string{odd.majority, odd.majority, sluice}, newToken)
@@ -198,7 +199,7 @@ func TestEmptyEtcdCannotJoinRestoredMembersAsAFounder(t *testing.T) {
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
-	c := newQuickCluster(t, []string{sluice, sluice, process.NeedOracle(t).Etcd}, newToken)
+	c := newQuickCluster(t, []string{sluice, sluice, need.Oracle(t).Etcd}, newToken)
 	restoreMembers(t, sluiceRestore(t), backup, c.Members[:2])
 	spawnAll(t, c.Members...)
 	wantKeyNames(t, "kept", c.Members[:2]...)
@@ -225,7 +226,7 @@ func TestRestoredStrayCannotStopAnEstablishedCluster(t *testing.T) {
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
-	c := newQuickCluster(t, []string{sluice, process.NeedOracle(t).Etcd, sluice}, newToken)
+	c := newQuickCluster(t, []string{sluice, need.Oracle(t).Etcd, sluice}, newToken)
 	check(t, c.Start(t.Context()))
 	stray := c.Members[2]
 	putRevision(t, connect(t, "", stray), "live")
@@ -377,7 +378,7 @@ func TestClientsRecoverOrFailAfterAForcedNewCluster(t *testing.T) {
 func TestLaterMembersGetTheStateOfAForcedCluster(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
+	sluice, etcd := testkit.Sluice(t), need.Oracle(t).Etcd
 	// The survivor's database stays behind its log, so the forced start must apply entries before it bumps.
 	c := newQuickCluster(t, []string{sluice, sluice, sluice})
 	survivor := c.Members[0]
@@ -436,7 +437,7 @@ func TestClustersWithEqualIDsShareABackupDirectory(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
-	c := newQuickCluster(t, []string{process.NeedReleases(t)[1]},
+	c := newQuickCluster(t, []string{need.Releases(t)[1]},
 		"--backup-dir="+dir, "--backup-interval=100ms", "--backup-keep=1", "--scrub-interval=0")
 	d := c.Members[0]
 	var foreign []string

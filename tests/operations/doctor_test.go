@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -122,7 +123,7 @@ func followAdvice(t *testing.T, d *process.Daemon, report, phrase string) {
 		case words[0] == "sluice":
 			words[0] = testkit.Sluice(t)
 		case words[0] == "etcdctl":
-			words[0] = process.NeedOracle(t).Etcdctl
+			words[0] = need.Oracle(t).Etcdctl
 		}
 		eventually(t, func(context.Context) error {
 			out, err := exec.CommandContext(bounded(t), words[0], words[1:]...).CombinedOutput()
@@ -184,7 +185,7 @@ func TestDoctorExaminesAStoppedMemberWithoutChangingIt(t *testing.T) {
 func TestDoctorAcceptsDirectoriesOfEtcdAndThePreviousRelease(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, program := range append(process.NeedReleases(t), process.NeedOracle(t).Etcd) {
+	for _, program := range append(need.Releases(t), need.Oracle(t).Etcd) {
 		c := doctorCluster(t, program, 1, "--snapshot-count=8")
 		d := c.Members[0]
 		writeForDoctor(t, c)

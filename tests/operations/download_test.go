@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func TestSnapshotBeginsBeforeItsCheckButDamageLeavesNoUsableFile(t *testing.T) {
 	t.Parallel()
-	etcdutl, dir := process.NeedOracle(t).Etcdutl, t.TempDir()
+	etcdutl, dir := need.Oracle(t).Etcdutl, t.TempDir()
 	d := testkit.StartMember(t, "--scrub-interval=0")
 	client := connect(t, "", d)
 	for i := range 4 {

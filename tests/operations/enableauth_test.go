@@ -6,14 +6,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 )
 
 // The stream is opened without etcd's client, which would hide an interruption by opening it again.
 func TestWatchWithACertificateOutlastsAuthEnableUntilItIsRevoked(t *testing.T) {
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	flags := append(testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), "--client-cert-auth")
 	d := testkit.Member(t, testkit.Sluice(t), flags...)
 	d.Client, d.TLS = https(d.Client), ca.Issue(t, "app").TLS(ca)

@@ -22,6 +22,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -104,7 +105,7 @@ func TestOtherProgramsIgnoreFenceMarker(t *testing.T) {
 	d := startCluster(t, sluice).Members[0]
 	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "v")))
 	stopAndFence(t, d)
-	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t)} {
+	for _, program := range []string{need.Oracle(t).Etcd, need.FirstRelease(t)} {
 		startAs(t, d, program)
 		awaitFencePage(t, d.Client+"/v3/kv/range", `{"key": "aw=="}`, 200, `"value":"dg=="`)
 		check(t, d.Stop())
@@ -299,7 +300,7 @@ func TestClientsFailOverFromFencedLeader(t *testing.T) {
 func TestFencedMemberReturnsLeadershipToEtcd(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	c := startCluster(t, testkit.Sluice(t), etcd, etcd)
 	d, l := c.Members[0], startFenceLoad(t, c)
 	stopAndFence(t, d)

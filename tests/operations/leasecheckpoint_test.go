@@ -10,8 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 const checkpointedTTL = 30 // seconds
@@ -60,7 +60,7 @@ func renewLease(t *testing.T, client *clientv3.Client, id clientv3.LeaseID) (wan
 
 func forEachRollback(t *testing.T, test func(t *testing.T, older string)) {
 	for name, older := range map[string]string{
-		"etcd": process.NeedOracle(t).Etcd, "release": process.NeedLatestRelease(t),
+		"etcd": need.Oracle(t).Etcd, "release": need.LatestRelease(t),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

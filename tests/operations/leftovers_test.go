@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -98,7 +98,7 @@ func TestSnapshotOfALaggingMemberHasEveryAcknowledgedWrite(t *testing.T) {
 	backup := saveSnapshot(t, reader)
 
 	restored := newCluster(t, testkit.Sluice(t))
-	restoreCluster(t, []string{process.NeedOracle(t).Etcdutl, "snapshot", "restore"}, backup, restored)
+	restoreCluster(t, []string{need.Oracle(t).Etcdutl, "snapshot", "restore"}, backup, restored)
 	if got := keyNames(t, connect(t, "", restored.Members...)); got != "k" {
 		t.Errorf("the snapshot has the keys %q, want that of revision %d", got, revision)
 	}

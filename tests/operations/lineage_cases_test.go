@@ -11,6 +11,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -187,7 +188,7 @@ func TestSurvivorIsNotRepairedFromASecondCluster(t *testing.T) {
 func TestRollbacksCopiesAndRestoresAreNoSecondCluster(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, tools := testkit.Sluice(t), process.NeedOracle(t)
+	sluice, tools := testkit.Sluice(t), need.Oracle(t)
 	c := newQuickCluster(t, []string{sluice, sluice, sluice}, frequentSnapshots...)
 	check(t, c.Start(t.Context()))
 	client := connect(t, "", c.Members...)
@@ -214,7 +215,7 @@ func TestRollbacksCopiesAndRestoresAreNoSecondCluster(t *testing.T) {
 		change func(*process.Daemon)
 	}{
 		{"a rollback to etcd", visit(tools.Etcd)},
-		{"a rollback to the last release", visit(process.NeedLatestRelease(t))},
+		{"a rollback to the last release", visit(need.LatestRelease(t))},
 		{"a copy", func(d *process.Daemon) {
 			check(t, os.CopyFS(d.Dir+"-copy/member", os.DirFS(d.Dir+"/member")))
 			d.Dir += "-copy"

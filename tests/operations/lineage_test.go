@@ -17,6 +17,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -69,7 +70,7 @@ func (l *diskLoss) found() (running []*process.Daemon) {
 	programs := slices.Repeat([]string{sluice}, size)
 	switch way {
 	case "upgraded":
-		programs = slices.Repeat([]string{process.NeedLatestRelease(l.t)}, size)
+		programs = slices.Repeat([]string{need.LatestRelease(l.t)}, size)
 	case "grown": // the first member still lists only itself, as under kubeadm
 		programs = programs[:1]
 	}

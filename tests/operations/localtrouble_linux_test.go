@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -75,7 +76,7 @@ func TestRepairWaitsUntilItLeavesTheReserve(t *testing.T) {
 	t.Parallel()
 	volume := t.TempDir()
 	if err := syscall.Mount("tmpfs", volume, "tmpfs", 0, "size=64m"); err != nil {
-		process.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
+		need.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(volume, syscall.MNT_DETACH) })
 	c := newRepairCluster(t, "--scrub-interval=1s", "--volume-reserve-bytes=16MiB")

@@ -13,16 +13,18 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/runtime/longtest"
 )
 
 func TestClientThatKeepsTheOldCAIsReported(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	oldCA, newCA := process.NewCA(t, "old"), process.NewCA(t, "new")
+	oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 	files := newSecrets(t, byRename, oldCA, oldCA.Issue(t, "member"))
 	d := testkit.Member(t, testkit.Sluice(t), files.flags("--")...)
-	address := "https://" + process.NeedAddress(t)
+	address := "https://" + need.Address(t)
 	d.Extra = append(d.Extra, "--listen-client-urls="+d.Client+","+address)
 	testkit.Start(t, d)
 	app := connect(t, "", &process.Daemon{Client: address, TLS: oldCA.Issue(t, "app").TLS(oldCA)})
@@ -57,7 +59,7 @@ func TestClientThatKeepsTheOldCAIsReported(t *testing.T) {
 
 func TestRevokedCertificateLosesItsOpenConnections(t *testing.T) {
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	good, revoked := ca.Issue(t, "good"), ca.Issue(t, "revoked")
 	files := newSecrets(t, byRename, ca, ca.Issue(t, "member"))
 	files.write("crl", ca.Revoke(t))
@@ -81,7 +83,7 @@ func TestRevokedCertificateLosesItsOpenConnections(t *testing.T) {
 func TestRevokedPeerIsCutOff(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	revoked := ca.Issue(t, "member")
 	files, stale := newSecrets(t, byRename, ca, ca.Issue(t, "member")), newSecrets(t, byRename, ca, revoked)
 	files.write("crl", ca.Revoke(t))

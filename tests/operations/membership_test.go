@@ -17,6 +17,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -87,7 +89,7 @@ func changeAtOnce(t *testing.T, members []*process.Daemon, changes []memberChang
 	for i, change := range changes {
 		client := connect(t, "", members[change.via])
 		check(t, errOf(client.MemberList(ctx, clientv3.WithSerializable()))) // opens the connection
-		id, url := memberIDOf(t, members[change.remove]), "http://"+process.NeedAddress(t)
+		id, url := memberIDOf(t, members[change.remove]), "http://"+need.Address(t)
 		calls.Go(func() {
 			<-start
 			if change.remove == 0 {
@@ -238,7 +240,7 @@ func TestRequestedPromotionIsCountedOnce(t *testing.T) {
 func TestRootWithOnlyACertificatePromotesThroughAFollower(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	flags := append(testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), "--client-cert-auth", "--bcrypt-cost=4")
 	cluster := testkit.Describe(t, testkit.Spec{Size: 2, Flags: flags, Dir: testkit.ShortDir(t)})
 	useCertificate := func(d *process.Daemon, user string) *process.Daemon {

@@ -20,6 +20,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -28,7 +29,7 @@ func olderCluster(t *testing.T, release string, size int, flags ...string) *proc
 	t.Helper()
 	longtest.Only(t)
 	t.Parallel()
-	return doctorCluster(t, process.NeedOlder(t, release).Etcd, size, flags...)
+	return doctorCluster(t, need.Older(t, release).Etcd, size, flags...)
 }
 
 func forReleases(t *testing.T, test func(t *testing.T, release string), releases ...string) {
@@ -149,7 +150,7 @@ func tryShell(t *testing.T, dir, line string) ([]byte, error) {
 	const functions = `sluice() { "$SLUICE" "$@"; }; etcdctl() { "$CTL" "$@"; }; `
 	cmd := exec.CommandContext(bounded(t), "sh", "-c", functions+line)
 	cmd.Dir, cmd.WaitDelay = dir, time.Second
-	cmd.Env = append(os.Environ(), "SLUICE="+testkit.Sluice(t), "CTL="+process.NeedOracle(t).Etcdctl)
+	cmd.Env = append(os.Environ(), "SLUICE="+testkit.Sluice(t), "CTL="+need.Oracle(t).Etcdctl)
 	return cmd.CombinedOutput()
 }
 
@@ -266,10 +267,10 @@ func TestMembersOfAFormerClusterDoNotComeBack(t *testing.T) {
 	writeForDoctor(t, source)
 	c := doctorCluster(t, source.Members[0].Program, 1)
 	d := c.Members[0]
-	restoreWith(t, process.NeedOlder(t, "3.4").Etcdctl, source, c)
+	restoreWith(t, need.Older(t, "3.4").Etcdctl, source, c)
 	wantRefusal(t, d, "restored by a tool that is too old")
 	for _, release := range []string{"3.4", "3.5"} {
-		startAs(t, d, process.NeedOlder(t, release).Etcd)
+		startAs(t, d, need.Older(t, release).Etcd)
 		check(t, errOf(connect(t, "", d).Put(bounded(t), "by", release)))
 		awaitClusterVersion(t, release, d)
 		stopMembers(t, d)
@@ -287,9 +288,9 @@ func TestFormerMembersThatSurviveAnUpgradeAreFound(t *testing.T) {
 	d := c.Members[0]
 	d.Extra = append(d.Extra, "--initial-cluster-token=former", "--snapshot-count=5")
 	writeForDoctor(t, c)
-	restoreWith(t, process.NeedOlder(t, "3.4").Etcdctl, c, c)
+	restoreWith(t, need.Older(t, "3.4").Etcdctl, c, c)
 	for _, release := range []string{"3.4", "3.5", "3.6"} {
-		d.Program = process.NeedOlder(t, release).Etcd
+		d.Program = need.Older(t, release).Etcd
 		writeForDoctor(t, c) // a snapshot retires the v2 reads of 3.4's /health, on which 3.6 panics
 		awaitClusterVersion(t, release, d)
 		stopMembers(t, d)
@@ -335,7 +336,7 @@ func TestPromotedLearnersStayVoters(t *testing.T) {
 func TestRestoreByAnOldToolIsCarriedOverOrRefused(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	etcdctl, etcdutl := process.NeedOlder(t, "3.4").Etcdctl, process.NeedOlder(t, "3.5").Etcdutl
+	etcdctl, etcdutl := need.Older(t, "3.4").Etcdctl, need.Older(t, "3.5").Etcdutl
 	source := doctorCluster(t, testkit.Sluice(t), 1)
 	writeForDoctor(t, source)
 	restoreWith(t, etcdctl, source, source) // with the same members, the database is right
@@ -454,9 +455,9 @@ func TestRollingSwapAndBackUnderLoad(t *testing.T) {
 	forReleases(t, func(t *testing.T, release string) {
 		longtest.Only(t)
 		t.Parallel()
-		etcd := process.NeedOracle(t).Etcd
+		etcd := need.Oracle(t).Etcd
 		if release != "3.7" {
-			etcd = process.NeedOlder(t, release).Etcd
+			etcd = need.Older(t, release).Etcd
 		}
 		c := startCluster(t, etcd, etcd, etcd)
 		enableAuth(t, c.Members[0])
@@ -507,7 +508,7 @@ func TestClusterUpgradedFromAnOldReleaseIsTakenOver(t *testing.T) {
 	addByPromotion(t, c)
 	for i, d := range c.Members {
 		stopMembers(t, d)
-		startAs(t, d, process.NeedOlder(t, "3.6").Etcd)
+		startAs(t, d, need.Older(t, "3.6").Etcd)
 		if i == 0 {
 			stopMembers(t, d)
 			wantRefusal(t, d, "a cluster of etcd 3.5")
@@ -530,9 +531,9 @@ func TestRestoredClusterWithAnOldVersionIsNotRefused(t *testing.T) {
 	source := olderCluster(t, "3.5", 1)
 	writeForDoctor(t, source)
 	c := doctorCluster(t, "", 3, "--snapshot-count=5")
-	restoreWith(t, process.NeedOracle(t).Etcdutl, source, c)
+	restoreWith(t, need.Oracle(t).Etcdutl, source, c)
 	c.Members = c.Members[:2]
-	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t), testkit.Sluice(t)} {
+	for _, program := range []string{need.Oracle(t).Etcd, need.FirstRelease(t), testkit.Sluice(t)} {
 		for _, d := range c.Members {
 			examine(t, d, 0)
 			d.Program = program

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestFailedTransactionChangesNothingOnAnOlderEtcd(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := startCluster(t, testkit.Sluice(t), process.NeedOlder(t, "3.6").Etcd)
+	c := startCluster(t, testkit.Sluice(t), need.Older(t, "3.6").Etcd)
 	sluice, etcd := c.Members[0], c.Members[1]
 	awaitClusterVersion(t, "3.6", c.Members...)
 	enableAuth(t, sluice)
@@ -67,12 +67,12 @@ func TestFailedTransactionChangesNothingOnAnOlderEtcd(t *testing.T) {
 func TestUpdatedLearnerStaysALearnerOnAnOlderEtcd(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := startCluster(t, testkit.Sluice(t), process.NeedOlder(t, "3.6").Etcd)
+	c := startCluster(t, testkit.Sluice(t), need.Older(t, "3.6").Etcd)
 	awaitClusterVersion(t, "3.6", c.Members...)
 	sluice, etcd := connect(t, "", c.Members[0]), connect(t, "", c.Members[1])
-	added, err := sluice.MemberAddAsLearner(bounded(t), []string{"http://" + process.NeedAddress(t)})
+	added, err := sluice.MemberAddAsLearner(bounded(t), []string{"http://" + need.Address(t)})
 	check(t, err)
-	check(t, errOf(sluice.MemberUpdate(bounded(t), added.Member.ID, []string{"http://" + process.NeedAddress(t)})))
+	check(t, errOf(sluice.MemberUpdate(bounded(t), added.Member.ID, []string{"http://" + need.Address(t)})))
 	wantLearners(t, sluice, 1)
 	wantLearners(t, etcd, 1)
 }

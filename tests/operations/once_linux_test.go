@@ -17,6 +17,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -128,7 +129,7 @@ func repeatedProposals(t *testing.T, members []*process.Daemon) (n float64) {
 // releasedProgram returns the daemon of a release.
 func releasedProgram(t *testing.T, version string) string {
 	i := slices.IndexFunc(releases.All(), func(r releases.Release) bool { return r.Version == version })
-	return process.NeedReleases(t)[i]
+	return need.Releases(t)[i]
 }
 
 func killLeader(t *testing.T, c *process.Cluster) {
@@ -161,7 +162,7 @@ func TestNoWriteTakesEffectTwiceWhicheverLeaderIsLost(t *testing.T) {
 	current := testkit.Sluice(t)
 	for name, program := range map[string]string{
 		"current": current, "0.9.0": releasedProgram(t, "0.9.0"), "0.8.0": releasedProgram(t, "0.8.0"),
-		"etcd-3.6": process.NeedOlder(t, "3.6").Etcd, "etcd-3.7": process.NeedOracle(t).Etcd,
+		"etcd-3.6": need.Older(t, "3.6").Etcd, "etcd-3.7": need.Oracle(t).Etcd,
 	} {
 		for loss, lose := range leaderLosses {
 			t.Run(name+"/"+loss, func(t *testing.T) {
@@ -195,7 +196,7 @@ func TestNoWriteTakesEffectTwiceWhenItsLeaderIsRolledBack(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	for name, program := range map[string]string{
-		"0.9.0": releasedProgram(t, "0.9.0"), "etcd-3.7": process.NeedOracle(t).Etcd,
+		"0.9.0": releasedProgram(t, "0.9.0"), "etcd-3.7": need.Oracle(t).Etcd,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := testkit.StartCluster(t, testkit.Spec{Size: 3})

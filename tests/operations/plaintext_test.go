@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 )
 
 // recorder is a TCP proxy that keeps what its clients send.
@@ -70,7 +70,7 @@ func (r *recorder) sawPassword() bool {
 
 func TestNoCommandSendsCredentialsWithoutTLSOnceItIsAskedFor(t *testing.T) {
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	d := testkit.MemberIn(t, testkit.ShortDir(t), testkit.Sluice(t), testkit.TLSFlags(t, "--", ca, ca.Issue(t, "m1"))...)
 	address := strings.TrimPrefix(d.Client, "http://")
 	both, plain := record(t, address, true), record(t, address, false)

@@ -21,6 +21,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 var (
@@ -69,7 +71,7 @@ func privilegedCalls(ctx context.Context, c *clientv3.Client, revision int64) []
 
 func TestRolesAllowOnlyTheirMethodsAndOnlyWhereTheyAreNamed(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, testkit.Sluice(t), testkit.Sluice(t), process.NeedOracle(t).Etcd)
+	c := newCluster(t, testkit.Sluice(t), testkit.Sluice(t), need.Oracle(t).Etcd)
 	named := c.Members[0]
 	named.Extra = append(named.Extra, roleFlags...)
 	check(t, c.Start(t.Context()))
@@ -117,7 +119,7 @@ const (
 type recordedSite struct {
 	*testing.T
 	*process.Cluster
-	ca        *process.Identity
+	ca        *pki.Identity
 	archive   string
 	endpoint  string // of the first member
 	recorders []*recorder
@@ -125,7 +127,7 @@ type recordedSite struct {
 }
 
 func startRecordedSite(t *testing.T) *recordedSite {
-	s := &recordedSite{T: t, ca: process.NewCA(t, "ca"), archive: t.TempDir()}
+	s := &recordedSite{T: t, ca: pki.NewCA(t, "ca"), archive: t.TempDir()}
 	files := newSecrets(t, inPlace, s.ca, s.ca.Issue(t, "member"))
 	s.Cluster = secureCluster(t, s.ca.Issue(t, "root").TLS(s.ca), files, files, files)
 	front := func(url string) string {
@@ -158,7 +160,7 @@ func (s *recordedSite) as(user string, byPassword bool) string {
 }
 
 func (s *recordedSite) etcdctl(line string) error {
-	out, err := exec.CommandContext(bounded(s.T), process.NeedOracle(s.T).Etcdctl, strings.Fields(line)...).CombinedOutput()
+	out, err := exec.CommandContext(bounded(s.T), need.Oracle(s.T).Etcdctl, strings.Fields(line)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("etcdctl %s: %w: %s", line, err, out)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -86,7 +87,7 @@ func startLearnerAndFillItsVolume(t *testing.T) (c voterAndLearner, filler strin
 	t.Helper()
 	volume := t.TempDir()
 	if err := syscall.Mount("tmpfs", volume, "tmpfs", 0, "size=64m"); err != nil {
-		process.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
+		need.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(volume, syscall.MNT_DETACH) })
 	c = startVoterAndLearner(t, func(d *process.Daemon) { d.Dir = filepath.Join(volume, "data") })

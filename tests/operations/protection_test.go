@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func TestChangeIsRefusedWhenDirectoryAndVariableNameDifferentClusters(t *testing.T) {
@@ -22,7 +23,7 @@ func TestChangeIsRefusedWhenDirectoryAndVariableNameDifferentClusters(t *testing
 	revert := "revert --prefix k --apply --from " + saveSnapshot(t, connect(t, "", exported))
 	shell := terminal{T: t}.with("ETCD_DATA_DIR=" + local.Dir)
 	for _, variable := range []string{
-		"ETCDCTL_ENDPOINTS=" + exported.Client, "ETCDCTL_ENDPOINTS=" + process.NeedAddress(t),
+		"ETCDCTL_ENDPOINTS=" + exported.Client, "ETCDCTL_ENDPOINTS=" + need.Address(t),
 		"ETCDCTL_DISCOVERY_SRV=cluster.invalid",
 	} {
 		name, _, _ := strings.Cut(variable, "=")

@@ -26,6 +26,8 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/condition"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/rpc/lockpb"
@@ -198,12 +200,12 @@ func TestMemberCountsEveryErrorThatItsClientsCount(t *testing.T) {
 func TestOnlyAReloadThatLocksOutClientsIsAFinding(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	ca, renewedCA, strangers := process.NewCA(t, "ca"), process.NewCA(t, "ca"), process.NewCA(t, "ca")
-	flags, address := testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), process.NeedAddress(t)
+	ca, renewedCA, strangers := pki.NewCA(t, "ca"), pki.NewCA(t, "ca"), pki.NewCA(t, "ca")
+	flags, address := testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), need.Address(t)
 	d := testkit.Member(t, testkit.Sluice(t), flags...)
 	d.Extra = append(d.Extra, "--listen-client-urls="+d.Client+",https://"+address)
 	testkit.Start(t, d)
-	install := func(trusted, own *process.Identity) {
+	install := func(trusted, own *pki.Identity) {
 		contents := map[string][]byte{
 			"--trusted-ca-file": trusted.CertPEM, "--cert-file": own.CertPEM, "--key-file": own.KeyPEM,
 		}
@@ -213,7 +215,7 @@ func TestOnlyAReloadThatLocksOutClientsIsAFinding(t *testing.T) {
 		}
 	}
 	counted := map[calls.Reason]float64{}
-	connect := func(issuer, trusted *process.Identity, reason calls.Reason, finding string) {
+	connect := func(issuer, trusted *pki.Identity, reason calls.Reason, finding string) {
 		t.Helper()
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: issuer.Issue(t, "app").TLS(trusted)}}
 		if err := postForError(t, client, "https://"+address+"/v3/maintenance/status", "{}"); err != nil {

@@ -14,13 +14,14 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
 func TestReleasedSnapshotsRestore(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	process.ForEachRelease(t, func(t *testing.T, release string) {
+	need.ForEachRelease(t, func(t *testing.T, release string) {
 		t.Parallel()
 		restoreBackupOf(t, release, nil, func(d *process.Daemon, _ int64) string {
 			path := filepath.Join(t.TempDir(), "saved.db")
@@ -33,7 +34,7 @@ func TestReleasedSnapshotsRestore(t *testing.T) {
 func TestScheduledBackupOfEveryReleaseRestores(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, release := range process.NeedReleases(t)[1:] { // the first has no scheduled backups
+	for _, release := range need.Releases(t)[1:] { // the first has no scheduled backups
 		dir := t.TempDir()
 		flags := []string{"--backup-dir=" + dir, "--backup-interval=300ms"}
 		restoreBackupOf(t, release, flags, func(_ *process.Daemon, revision int64) string {
@@ -71,7 +72,7 @@ func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
 	type change struct{ from, to string }
 	changes, current := map[string]change{}, testkit.Sluice(t)
-	for i, release := range process.NeedReleases(t)[1:] { // the first has no fence
+	for i, release := range need.Releases(t)[1:] { // the first has no fence
 		changes[fmt.Sprint("upgrade from release ", i+2)] = change{release, current}
 		changes[fmt.Sprint("rollback to release ", i+2)] = change{current, release}
 	}
@@ -100,7 +101,7 @@ func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 func TestUpgradeDuringAReplacementKeepsTheTicketAndTheData(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, release := range process.NeedReleases(t)[6:] { // those with auto
+	for _, release := range need.Releases(t)[6:] { // those with auto
 		cluster := newQuickCluster(t, []string{release, release, release}, auto, "--strict-reconfig-check")
 		all, emptied := cluster.Members, cluster.Members[2]
 		spawnAll(t, all...)
@@ -134,7 +135,7 @@ func TestUpgradeDuringAReplacementKeepsTheTicketAndTheData(t *testing.T) {
 
 func TestChangedValueThatAReleaseFoundStaysRefused(t *testing.T) {
 	t.Parallel()
-	for _, release := range process.NeedReleases(t)[4:] { // those that record changed values
+	for _, release := range need.Releases(t)[4:] { // those that record changed values
 		d := testkit.Member(t, release, noValueCache)
 		testkit.Start(t, d)
 		check(t, errOf(connect(t, "", d).Put(bounded(t), "bad", scrubbedValue)))
@@ -149,7 +150,7 @@ func TestChangedValueThatAReleaseFoundStaysRefused(t *testing.T) {
 func TestNoticeAndRetiredMarkOfAReleaseSurviveTheUpgrade(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, release := range process.NeedReleases(t)[7:] { // those with these files
+	for _, release := range need.Releases(t)[7:] { // those with these files
 		cluster := newQuickCluster(t, []string{release, release, release}, auto, "--strict-reconfig-check")
 		all, d := cluster.Members, cluster.Members[1]
 		spawnAll(t, all...)
@@ -186,7 +187,7 @@ func TestRevisionOfSixteenDigitsNeverFallsInARestore(t *testing.T) {
 	dir := t.TempDir()
 	all := autoMembers(t, 1, "--initial-restore="+backup, "--backup-dir="+dir, "--backup-interval=200ms")
 	d := all[0]
-	d.Program = process.NeedReleases(t)[7] // 0.8.0
+	d.Program = need.Releases(t)[7] // 0.8.0
 	spawnAll(t, d)
 	awaitVoters(t, "", d)
 	before := putRevision(t, connect(t, "", d), "kept")
@@ -205,8 +206,8 @@ func TestRevisionOfSixteenDigitsNeverFallsInARestore(t *testing.T) {
 func TestFreelistThatAReleaseStoredSurvivesUpgradeAndRollback(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	const keys, valueBytes = 48, 1 << 20                  // a small database stores no freelist
-	for _, release := range process.NeedReleases(t)[8:] { // those that store it
+	const keys, valueBytes = 48, 1 << 20           // a small database stores no freelist
+	for _, release := range need.Releases(t)[8:] { // those that store it
 		d := startCluster(t, release).Members[0]
 		want := map[string]string{}
 		// Each round frees pages, and reuses those that the previous program has listed.
@@ -255,7 +256,7 @@ func storesFreelist(t *testing.T, path string) bool {
 func TestBackupsThatAReleaseMarkedAsContinuedExpire(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, release := range process.NeedReleases(t)[8:] { // those with the marker
+	for _, release := range need.Releases(t)[8:] { // those with the marker
 		dir := t.TempDir()
 		all := autoMembers(t, 1, "--backup-dir="+dir, "--backup-interval=200ms", "--backup-keep=2")
 		d := all[0]

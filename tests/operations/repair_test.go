@@ -21,6 +21,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/runtime/longtest"
 )
 
@@ -236,7 +238,7 @@ func TestDamageUnderLoadIsFencedAndRepaired(t *testing.T) {
 func TestRemovedDatabaseIsRepairedAndEtcdOpensIt(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	c := newRepairCluster(t).start()
 	d := c.Members[2]
 	stop := c.write()
@@ -339,7 +341,7 @@ func TestDonorGuardsItsDatabase(t *testing.T) {
 func TestRepairWithAuthUsesPeerCertificates(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	ca := process.NewCA(t, "peers")
+	ca := pki.NewCA(t, "peers")
 	flags := append(testkit.TLSFlags(t, "--peer-", ca, ca.Issue(t, "peer")), "--peer-client-cert-auth")
 	c := newRepairCluster(t, flags...)
 	c.SecurePeers()

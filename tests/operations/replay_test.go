@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -36,7 +37,7 @@ func expectKeyState(t *testing.T, c *process.Cluster, want string) {
 
 func TestNewMemberDoesNotReapplyOldEntries(t *testing.T) {
 	t.Parallel()
-	release, current := process.NeedRelease(t), testkit.Sluice(t)
+	release, current := need.FirstRelease(t), testkit.Sluice(t)
 	for name, founder := range map[string]string{"first upgrade": release, "upgrade after a rollback": current} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -67,7 +68,7 @@ func TestNewMemberDoesNotReapplyOldEntries(t *testing.T) {
 func TestLaggingMemberDoesNotReapplyOldEntries(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	release, current := process.NeedRelease(t), testkit.Sluice(t)
+	release, current := need.FirstRelease(t), testkit.Sluice(t)
 	c := startCluster(t, release, release, release)
 	lagging, rest := c.Members[0], c.Members[1:]
 	check(t, lagging.Stop())
@@ -85,7 +86,7 @@ func TestLaggingMemberDoesNotReapplyOldEntries(t *testing.T) {
 
 func TestOnlyFirstStartSavesSnapshot(t *testing.T) {
 	t.Parallel()
-	d := startCluster(t, process.NeedRelease(t)).Members[0]
+	d := startCluster(t, need.FirstRelease(t)).Members[0]
 	c := connect(t, "", d)
 	check(t, errOf(c.Put(bounded(t), "k", "v")))
 	databaseHash := func() (hash uint32) {

@@ -8,13 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 func TestRevocationListInPEMAppliesToClientsAndPeers(t *testing.T) {
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	own, good, revoked := ca.Issue(t, "member"), ca.Issue(t, "good"), ca.Issue(t, "revoked")
 	files := newSecrets(t, inPlace, ca, own)
 	files.write("crl", ca.Revoke(t))
@@ -22,7 +23,7 @@ func TestRevocationListInPEMAppliesToClientsAndPeers(t *testing.T) {
 	d.Extra = append(d.Extra, "--client-crl-file="+files.path("crl"), "--peer-crl-file="+files.path("crl"))
 	d.Client, d.Peer, d.TLS = https(d.Client), https(d.Peer), good.TLS(ca)
 	testkit.Start(t, d)
-	get := func(ctx context.Context, id *process.Identity, url string) error {
+	get := func(ctx context.Context, id *pki.Identity, url string) error {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/version", http.NoBody)
 		check(t, err)
 		response, err := (&http.Transport{TLSClientConfig: id.TLS(ca), DisableKeepAlives: true}).RoundTrip(r)
@@ -56,16 +57,16 @@ func TestCommandsNameAPortThatServesOnlyGRPC(t *testing.T) {
 	const onlyGRPC = "this port serves only gRPC"
 	bare := terminal{t, []string{"ETCDCTL_DIAL_TIMEOUT=1m", "ETCDCTL_COMMAND_TIMEOUT=1m"}}
 	plain := testkit.Member(t, testkit.Sluice(t))
-	plain.Pages = "http://" + process.NeedAddress(t)
+	plain.Pages = "http://" + need.Address(t)
 	plain.Extra = append(plain.Extra, "--listen-client-http-urls="+plain.Pages)
 	testkit.Start(t, plain)
 	bare.run(1, "status --endpoints "+plain.Client, onlyGRPC)
 
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	own := ca.Issue(t, "member")
 	files := newSecrets(t, inPlace, ca, own)
 	d := testkit.Member(t, testkit.Sluice(t), files.flags("--")...)
-	d.Client, d.Pages, d.TLS = https(d.Client), "https://"+process.NeedAddress(t), own.TLS(ca)
+	d.Client, d.Pages, d.TLS = https(d.Client), "https://"+need.Address(t), own.TLS(ca)
 	d.Extra = append(d.Extra, "--listen-client-http-urls="+d.Pages)
 	testkit.Start(t, d)
 	trusting := bare.with("ETCDCTL_CACERT=" + files.path("ca"))

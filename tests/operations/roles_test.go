@@ -21,6 +21,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -173,7 +174,7 @@ func (w *steadyWrites) verify(d *process.Daemon) {
 // restartAsEtcd stops the members and starts etcd on their directories.
 func restartAsEtcd(t *testing.T, members ...*process.Daemon) {
 	t.Helper()
-	etcd := process.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	for _, d := range members {
 		check(t, d.Stop())
 	}

@@ -7,13 +7,14 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
 func TestMigrationFromEtcdKeepsHashesEqual(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	_, l := replaceUnderLoad(t, process.NeedOracle(t).Etcd, testkit.Sluice(t))
+	_, l := replaceUnderLoad(t, need.Oracle(t).Etcd, testkit.Sluice(t))
 	l.verify()
 }
 
@@ -21,7 +22,7 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	for name, need := range map[string]func(testing.TB) string{
-		"first": process.NeedRelease, "latest": process.NeedLatestRelease,
+		"first": need.FirstRelease, "latest": need.LatestRelease,
 	} {
 		t.Run(name, func(t *testing.T) {
 			release := need(t)

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 	"sluice/runtime/longtest"
 )
 
@@ -109,7 +110,7 @@ func (l *strictLoad) awaitRequests() (total int64) {
 func TestCARotationUnderLoadFailsNoRequest(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	oldCA, newCA := process.NewCA(t, "old"), process.NewCA(t, "new")
+	oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 	var files []*secrets
 	for _, how := range []replacement{inPlace, byRename, bySymlink} {
 		files = append(files, newSecrets(t, how, oldCA, oldCA.Issue(t, "member")))

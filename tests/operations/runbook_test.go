@@ -16,6 +16,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -91,7 +92,7 @@ type operator struct {
 func newOperator(t *testing.T, page map[string][]block, heading string) *operator {
 	o := &operator{t: t, page: page, heading: heading, executed: map[int]bool{}, home: t.TempDir()}
 	check(t, os.Symlink(testkit.Sluice(t), filepath.Join(o.home, "sluice")))
-	check(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(o.home, "etcdctl")))
+	check(t, os.Symlink(need.Oracle(t).Etcdctl, filepath.Join(o.home, "etcdctl")))
 	return o
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -132,8 +133,8 @@ func TestScrubRaisesNoFalseAlarmWithOtherPrograms(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	for name, other := range map[string]func(*testing.T) string{
-		"etcd":             func(t *testing.T) string { return process.NeedOracle(t).Etcd },
-		"previous release": func(t *testing.T) string { return process.NeedRelease(t) },
+		"etcd":             func(t *testing.T) string { return need.Oracle(t).Etcd },
+		"previous release": func(t *testing.T) string { return need.FirstRelease(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

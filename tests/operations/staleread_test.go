@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -30,7 +31,7 @@ func TestFollowersDoNotMakeADeposedOldLeaderServeAStaleRead(t *testing.T) {
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := testkit.Describe(t, testkit.Spec{
-		Programs: []string{process.NeedOlder(t, "3.6").Etcd, sluice, sluice}, Links: true, Dir: testkit.ShortDir(t),
+		Programs: []string{need.Older(t, "3.6").Etcd, sluice, sluice}, Links: true, Dir: testkit.ShortDir(t),
 	})
 	// The old leader must not notice by its own clock that it has lost the quorum.
 	c.Members[0].Extra = append(c.Members[0].Extra, "--election-timeout=20000")

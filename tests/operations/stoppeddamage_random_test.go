@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -170,7 +171,7 @@ func TestRandomHistoriesMatchTheirStoredSum(t *testing.T) {
 
 func TestWritesByEtcdAndTheLastReleaseAreNoDamage(t *testing.T) {
 	t.Parallel()
-	program, etcd, release := testkit.Sluice(t), process.NeedOracle(t), process.NeedLatestRelease(t)
+	program, etcd, release := testkit.Sluice(t), need.Oracle(t), need.LatestRelease(t)
 	runSumHistory(t, []string{program, program, etcd.Etcd, release},
 		sluiceRestore(t), []string{release, "restore"}, []string{etcd.Etcdutl, "snapshot", "restore"})
 }

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func TestTrialWithALearnerMatchesEtcdAndLeavesItsMembership(t *testing.T) {
 	t.Parallel()
-	tools := process.NeedOracle(t)
+	tools := need.Oracle(t)
 	c := startCluster(t, tools.Etcd, tools.Etcd, tools.Etcd)
 	client := connect(t, "", c.Members...)
 	write := func() (revision int64) {

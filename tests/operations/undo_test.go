@@ -24,6 +24,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 )
 
 // undoTest is one member, on which sluice history and sluice revert are run.
@@ -36,7 +38,7 @@ type undoTest struct {
 // onSluiceAndEtcd runs test against a member of each kind.
 func onSluiceAndEtcd(t *testing.T, flags []string, test func(undoTest)) {
 	t.Parallel()
-	for name, program := range map[string]string{"sluice": testkit.Sluice(t), "etcd": process.NeedOracle(t).Etcd} {
+	for name, program := range map[string]string{"sluice": testkit.Sluice(t), "etcd": need.Oracle(t).Etcd} {
 		t.Run(name, func(t *testing.T) {
 			d := newCluster(t, program).Members[0]
 			d.Extra = slices.Concat(d.Extra, flags)
@@ -355,7 +357,7 @@ func TestRevertReportsAKeyThatIsTooLargeToGuard(t *testing.T) {
 
 // stallingProxy passes the first bytes of one client to the member, and then closes stalled.
 func (u undoTest) stallingProxy(bytesMax int64) (endpoint string, stalled <-chan struct{}, disconnect func()) {
-	listener, err := net.Listen("tcp", process.NeedAddress(u.T))
+	listener, err := net.Listen("tcp", need.Address(u.T))
 	check(u.T, err)
 	ctx, disconnect := context.WithCancel(u.Context())
 	done := make(chan struct{})
@@ -474,9 +476,9 @@ func TestRevertNeedsABackupForACompactedRevision(t *testing.T) {
 
 func TestUndoUsesTLSAndTheUsersPermissions(t *testing.T) {
 	t.Parallel()
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	files := newSecrets(t, inPlace, ca, ca.Issue(t, "stranger"))
-	for name, program := range map[string]string{"sluice": testkit.Sluice(t), "etcd": process.NeedOracle(t).Etcd} {
+	for name, program := range map[string]string{"sluice": testkit.Sluice(t), "etcd": need.Oracle(t).Etcd} {
 		t.Run(name, func(t *testing.T) {
 			d := newCluster(t, program).Members[0]
 			d.Client, d.TLS = https(d.Client), ca.Issue(t, "root").TLS(ca)

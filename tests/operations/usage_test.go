@@ -20,6 +20,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -171,7 +172,7 @@ func TestUsageListsPrefixesOfMembersAndSnapshots(t *testing.T) {
 }
 
 func TestUsageReadsSnapshotsOfEtcdAndRefusesOtherFiles(t *testing.T) {
-	d := startCluster(t, process.NeedOracle(t).Etcd).Members[0]
+	d := startCluster(t, need.Oracle(t).Etcd).Members[0]
 	client := connect(t, "", d)
 	fillForUsage(t, client)
 	wantSluiceError(t, "may be etcd", "usage", "--endpoint", d.Client)
@@ -210,7 +211,7 @@ func TestKeyNamesReachOnlyRootOnClientURLs(t *testing.T) {
 	const secret = "payroll"
 	program := testkit.Sluice(t)
 	c := newCluster(t, program, program, program)
-	d, metricsURL := c.Members[0], "http://"+process.NeedAddress(t)
+	d, metricsURL := c.Members[0], "http://"+need.Address(t)
 	d.Extra = append(d.Extra, "--listen-metrics-urls="+metricsURL, "--admission-shares=prefix="+secret+"/:keys-max=1")
 	check(t, c.Start(t.Context()))
 	client := connect(t, "", d)

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -19,7 +19,7 @@ func TestFirstFailedWriteToTheLogStopsTheMember(t *testing.T) {
 	t.Parallel()
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	d := newCluster(t, testkit.Sluice(t)).Members[0]
 	segment := filepath.Join(d.Dir, "member", "wal", "0000000000000000-0000000000000000.wal")

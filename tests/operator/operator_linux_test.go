@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/s3dir"
 	"sluice/internal/testkit/wait"
 )
@@ -342,7 +343,7 @@ func (o *operator) shell(command string) bool {
 		}
 	}
 	cmd := exec.CommandContext(o.ctx, "sh", "-c", command)
-	cmd.Env = []string{"PATH=" + filepath.Dir(process.NeedOracle(o.t).Etcdctl) + ":" + os.Getenv("PATH")}
+	cmd.Env = []string{"PATH=" + filepath.Dir(need.Oracle(o.t).Etcdctl) + ":" + os.Getenv("PATH")}
 	if !strings.Contains(command, "--endpoints") {
 		cmd.Env = append(cmd.Env, "ETCDCTL_ENDPOINTS="+cmp.Or(strings.Join(endpoints, ","), o.members[0].Client))
 	}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // slip is a mistake or a fault around the voter m.
@@ -27,7 +27,7 @@ var slips = []slip{
 	{name: "a forced start left in place", make: (*operator).leaveForce, needsPeers: true},
 	{name: "a restore left in place", make: (*operator).leaveRestore},
 	{name: "a wrong URL", needsPeers: true, make: func(o *operator, m *machine) func() {
-		return o.misconfigure(m, "--listen-peer-urls=http://"+process.NeedAddress(o.t))
+		return o.misconfigure(m, "--listen-peer-urls=http://"+need.Address(o.t))
 	}},
 	{name: "a wrong name", make: (*operator).startNamesake, needsPeers: true},
 	{name: "a stale list", needsPeers: true, make: func(o *operator, m *machine) func() {
@@ -95,7 +95,7 @@ func (o *operator) startAlone(m *machine) func() {
 }
 
 func (o *operator) startAtAnotherURL(m *machine) func() {
-	o.tryOut(m, "http://"+process.NeedAddress(o.t))
+	o.tryOut(m, "http://"+need.Address(o.t))
 	return func() {} // only a printed command ends this one
 }
 
@@ -191,7 +191,7 @@ func (o *operator) clone(m *machine) func() {
 func (o *operator) fill(m *machine) func() {
 	volume := o.t.TempDir()
 	if err := syscall.Mount("tmpfs", volume, "tmpfs", 0, "size=400m"); err != nil {
-		process.SkipMissing(o.t, fmt.Errorf("a full volume needs the right to mount: %w", err))
+		need.SkipMissing(o.t, fmt.Errorf("a full volume needs the right to mount: %w", err))
 	}
 	o.t.Cleanup(func() {
 		m.kill()

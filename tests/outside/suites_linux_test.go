@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 const (
@@ -96,7 +96,7 @@ func (s suite) build(t *testing.T) *builtSuite {
 }
 
 func etcdFiles(t *testing.T, server string) map[string]string {
-	oracle := process.NeedOracle(t)
+	oracle := need.Oracle(t)
 	return map[string]string{
 		"bin/etcd": server, "bin/etcdctl": oracle.Etcdctl, "bin/etcdutl": oracle.Etcdutl,
 		"tests/fixtures":       filepath.Join(moduleDir(t, etcdTests), "fixtures"),
@@ -105,7 +105,7 @@ func etcdFiles(t *testing.T, server string) map[string]string {
 }
 
 // usualOlder returns the etcd 3.6 of the project's other tests.
-func usualOlder(t *testing.T) string { return process.NeedOlder(t, "3.6").Etcd }
+func usualOlder(t *testing.T) string { return need.Older(t, "3.6").Etcd }
 
 // patchedOlder builds a later release of etcd 3.6. Its go.mod says why.
 func patchedOlder(t *testing.T) string {

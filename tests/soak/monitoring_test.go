@@ -13,6 +13,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -47,7 +48,7 @@ func (s *site) startPrometheus() {
 	for _, d := range s.Members {
 		targets = append(targets, strings.TrimPrefix(d.Pages, "https://"))
 	}
-	own, address := s.issue(s.clientCA, "prometheus"), process.NeedAddress(s.t)
+	own, address := s.issue(s.clientCA, "prometheus"), need.Address(s.t)
 	config := fmt.Appendf(nil, prometheusConfig, s.write("client-ca.crt", s.clientCA.CertPEM),
 		s.write("prometheus.crt", own.CertPEM), s.write("prometheus.key", own.KeyPEM), strings.Join(targets, `", "`))
 	s.prometheus = process.Command("prometheus", []string{

@@ -20,6 +20,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 )
 
@@ -31,7 +33,7 @@ type site struct {
 	t          *testing.T
 	survivor   *process.Daemon
 	root       map[*process.Daemon]*clientv3.Client
-	clientCA   *process.Identity
+	clientCA   *pki.Identity
 	s3         *process.S3
 	jaeger     *process.Jaeger
 	prometheus *process.Daemon
@@ -87,9 +89,9 @@ func (s *site) startS3() []string {
 }
 
 // configure adds the settings that differ between the members.
-func (s *site) configure(d *process.Daemon, peerCA *process.Identity) {
+func (s *site) configure(d *process.Daemon, peerCA *pki.Identity) {
 	s.secureClients(d)
-	d.Peer, d.Advertised, d.Pages = https(d.Peer), https(d.Advertised), "https://"+process.NeedAddress(s.t)
+	d.Peer, d.Advertised, d.Pages = https(d.Peer), https(d.Advertised), "https://"+need.Address(s.t)
 	for i := range d.Others {
 		d.Others[i] = https(d.Others[i])
 	}
@@ -112,8 +114,8 @@ func (s *site) secureClients(d *process.Daemon) {
 func https(url string) string { return strings.Replace(url, "http://", "https://", 1) }
 
 // issue returns a certificate that outlasts the run.
-func (s *site) issue(ca *process.Identity, name string) *process.Identity {
-	return process.NewIdentity(s.t, ca, name, time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0))
+func (s *site) issue(ca *pki.Identity, name string) *pki.Identity {
+	return pki.NewIdentity(s.t, ca, name, time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0))
 }
 
 func (s *site) credentials(user string) *tls.Config { return s.issue(s.clientCA, user).TLS(s.clientCA) }

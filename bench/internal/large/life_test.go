@@ -9,13 +9,14 @@ import (
 
 	"sluice/bench/internal/host"
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
 func TestATinyStoreLivesThroughEveryStep(t *testing.T) {
 	longtest.Only(t)
-	process.NeedOracle(t)
-	process.NeedSluice(t)
+	need.Oracle(t)
+	need.Sluice(t)
 	t.Cleanup(process.CleanUp)
 	var out strings.Builder
 	dir, h := t.TempDir(), host.Host{Stdout: &out, Stderr: io.Discard, Program: process.Sluice}

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/bubble"
 )
 
@@ -58,7 +59,7 @@ func TestFixedRateChargesAStallToEveryDelayedOperation(t *testing.T) {
 
 func TestAPIServerWorkloadSendsItsMixAndCompacts(t *testing.T) {
 	ctx := t.Context()
-	d, err := process.New(process.NeedSluice(t), t.TempDir())
+	d, err := process.New(need.Sluice(t), t.TempDir())
 	must(t, err)
 	defer d.Kill()
 	must(t, d.Start(ctx))

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
 	"sluice/internal/cause"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -44,7 +44,7 @@ func TestSlowDiskThatCompletesTheQuorumIsNamed(t *testing.T) {
 	}
 	c, ctx := &cluster{plan: p}, t.Context()
 	defer func() { testkit.Check(t, c.stop()) }()
-	testkit.Check(t, c.start(ctx, Config{Program: testkit.Sluice(t), Etcdctl: process.NeedOracle(t).Etcdctl}))
+	testkit.Check(t, c.start(ctx, Config{Program: testkit.Sluice(t), Etcdctl: need.Oracle(t).Etcdctl}))
 	client, err := c.connect("", p.endpoints...)
 	testkit.Check(t, err)
 	_, err = c.tune(ctx, everyone, "trace-slow=600ms")

@@ -9,10 +9,11 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 func TestStoresBehaveAlike(t *testing.T) {
-	server, file := process.NeedS3(t), filepath.Join(t.TempDir(), "credentials")
+	server, file := need.S3(t), filepath.Join(t.TempDir(), "credentials")
 	keys := "[default]\naws_access_key_id=" + process.S3AccessKey + "\naws_secret_access_key=" + process.S3SecretKey
 	if err := os.WriteFile(file, []byte(keys), 0o600); err != nil {
 		t.Fatal(err)
@@ -56,7 +57,7 @@ func TestStoresBehaveAlike(t *testing.T) {
 }
 
 func TestMissingKeysAreNotSoughtElsewhere(t *testing.T) {
-	server := process.NeedS3(t)
+	server := need.S3(t)
 	isolate(t)
 	if keys, err := (&keySource{}).Retrieve(); err != nil || !keys.SignerType.IsAnonymous() {
 		t.Errorf("without keys: %v, %v", keys.SignerType, err)

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/jsonkeys"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/server/web/pipeline"
 )
@@ -15,7 +15,7 @@ import (
 func TestJSONKeepsTheKeysOfTheLatestRelease(t *testing.T) {
 	longtest.Only(t)
 	longtest.OnlyWithoutRace(t) // the programs are built without it
-	release, current, etcdctl := process.NeedLatestRelease(t), testkit.Sluice(t), process.NeedOracle(t).Etcdctl
+	release, current, etcdctl := need.LatestRelease(t), testkit.Sluice(t), need.Oracle(t).Etcdctl
 	for _, in := range []state{idle, stopped, empty} {
 		t.Run(stateNames[in], func(t *testing.T) {
 			t.Parallel()

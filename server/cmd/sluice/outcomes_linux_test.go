@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/jsonkeys"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -48,7 +48,7 @@ func TestScriptsDoWhatTheyDid(t *testing.T) {
 		return
 	}
 	longtest.OnlyWithoutRace(t) // the programs are built without it
-	program, etcdctl := testkit.Sluice(t), process.NeedOracle(t).Etcdctl
+	program, etcdctl := testkit.Sluice(t), need.Oracle(t).Etcdctl
 	for in, name := range stateNames {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -85,7 +85,7 @@ func (j job) run(t *testing.T) (outcomes map[int]outcome) {
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}}
 	}
 	if err := cmd.Start(); err != nil {
-		process.SkipMissing(t, fmt.Errorf("create a network namespace: %w", err))
+		need.SkipMissing(t, fmt.Errorf("create a network namespace: %w", err))
 	}
 	errRun := cmd.Wait()
 	text, errRead := os.ReadFile(j.Results)

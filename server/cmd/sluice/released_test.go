@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -59,7 +59,7 @@ func flagsWithValues(help string) (args []string) {
 }
 
 func TestEveryFlagOfTheLatestReleaseStillParses(t *testing.T) {
-	released, current := process.NeedLatestRelease(t), testkit.Sluice(t)
+	released, current := need.LatestRelease(t), testkit.Sluice(t)
 	for _, command := range []string{
 		"", "tune", "status", "usage", "history", "revert", "doctor", "restore", "archive", "gateway start",
 		"grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local", "bench compare",

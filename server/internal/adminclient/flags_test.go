@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/help"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/pki"
 )
 
 // resolve describes the target of a line that has variables first, as in a shell. It contacts no endpoint, except for
@@ -64,7 +64,7 @@ func wantTargets(t *testing.T, cases map[string]string) {
 func enterDirectory(t *testing.T) {
 	t.Helper()
 	t.Chdir(testkit.ShortDir(t))
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	root := ca.Issue(t, "root")
 	for name, pem := range map[string][]byte{"ca": ca.CertPEM, "crt": root.CertPEM, "key": root.KeyPEM} {
 		testkit.Check(t, os.WriteFile(name, pem, 0o600))

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 )
 
 func check(t *testing.T, err error) {
@@ -151,7 +151,7 @@ func TestDialRefusesSocketOfAnotherUser(t *testing.T) {
 	check(t, err)
 	defer func() { check(t, l.Close()) }()
 	if err := os.Chown(l.Addr().String(), os.Geteuid()+1, -1); err != nil {
-		process.SkipMissing(t, fmt.Errorf("changing the owner needs root: %w", err))
+		need.SkipMissing(t, fmt.Errorf("changing the owner needs root: %w", err))
 	}
 	if _, err := Dial(t.Context(), data); err == nil || !strings.Contains(err.Error(), "different users") {
 		t.Errorf("got %v, want a refusal", err)

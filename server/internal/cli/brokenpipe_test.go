@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	reference "sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
 func TestServersOutliveTheReaderOfTheirLog(t *testing.T) {
-	member, gateway := reference.NeedAddress(t), reference.NeedAddress(t)
+	member, gateway := need.Address(t), need.Address(t)
 	serveWithBrokenLog(t, member, "--listen-client-urls=http://"+member, "--advertise-client-urls=http://"+member,
-		"--listen-peer-urls=http://"+reference.NeedAddress(t))
+		"--listen-peer-urls=http://"+need.Address(t))
 	serveWithBrokenLog(t, gateway, "gateway", "start", "--endpoints="+member, "--listen-addr="+gateway)
 }
 

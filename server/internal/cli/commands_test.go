@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	reference "sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/server/logging"
 )
 
@@ -61,7 +61,7 @@ func TestPortInUseIsExplainedWithoutStackTraces(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = taken.Close() }()
-	client, peer := "http://"+reference.NeedAddress(t), "http://"+reference.NeedAddress(t)
+	client, peer := "http://"+need.Address(t), "http://"+need.Address(t)
 	for _, kind := range []string{"peer", "client", "metrics"} {
 		out, _ := command(t, t.TempDir(), nil, "--listen-client-urls="+client, "--advertise-client-urls="+client,
 			"--listen-peer-urls="+peer, "--listen-"+kind+"-urls=http://"+taken.Addr().String()).CombinedOutput()

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	reference "sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 )
 
 // seriesOf returns the names and labels in a scrape.
@@ -23,7 +23,7 @@ func seriesOf(scrape string) (series []string) {
 func TestScrapeCanAskForEtcdsMetricsAlone(t *testing.T) {
 	const collectorLimit = 2000
 	cluster := testkit.Describe(t, testkit.Spec{Size: 3})
-	member, metricsURL := cluster.Members[0], "http://"+reference.NeedAddress(t)
+	member, metricsURL := cluster.Members[0], "http://"+need.Address(t)
 	member.Extra = append(member.Extra, "--listen-metrics-urls="+metricsURL)
 	if err := cluster.Start(t.Context()); err != nil {
 		t.Fatal(err)

@@ -29,8 +29,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	reference "sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 )
@@ -88,7 +88,7 @@ func command(t *testing.T, dir string, env []string, args ...string) *exec.Cmd {
 // launch starts a daemon in dir with URLs of its own; args come last and so override them.
 func launch(t *testing.T, dir string, env []string, scheme string, args ...string) *process {
 	t.Helper()
-	client, peer := scheme+"://"+reference.NeedAddress(t), "http://"+reference.NeedAddress(t)
+	client, peer := scheme+"://"+need.Address(t), "http://"+need.Address(t)
 	return spawn(t, client, command(t, dir, env, append([]string{
 		"--name=m", "--data-dir=data", "--listen-client-urls=" + client, "--advertise-client-urls=" + client,
 		"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
@@ -237,7 +237,7 @@ func TestLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = systemd.Close() }()
-	metrics := "http://" + reference.NeedAddress(t)
+	metrics := "http://" + need.Address(t)
 	p := launch(t, dir, []string{"NOTIFY_SOCKET=" + socket, "ETCD_LISTEN_METRICS_URLS=" + metrics}, "http")
 	p.await("successfully notified init daemon")
 	message := make([]byte, 64)
@@ -331,9 +331,9 @@ func TestExitCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = taken.Close() }()
-	free := "http://" + reference.NeedAddress(t)
+	free := "http://" + need.Address(t)
 	peer := []string{
-		"--listen-peer-urls=http://" + reference.NeedAddress(t), "--advertise-client-urls=" + free,
+		"--listen-peer-urls=http://" + need.Address(t), "--advertise-client-urls=" + free,
 	}
 	for _, c := range []struct {
 		name string
@@ -462,7 +462,7 @@ func TestMemberListensOnTheWildcardsOfBothIPFamilies(t *testing.T) {
 	var args []string
 	addresses := map[string]string{}
 	for _, kind := range []string{"client", "client-http", "peer", "metrics"} {
-		addresses[kind] = reference.NeedAddress(t)
+		addresses[kind] = need.Address(t)
 		_, port, _ := net.SplitHostPort(addresses[kind])
 		args = append(args, fmt.Sprintf("--listen-%s-urls=http://0.0.0.0:%s,http://[::]:%[2]s", kind, port))
 	}
@@ -477,7 +477,7 @@ func TestMemberListensOnTheWildcardsOfBothIPFamilies(t *testing.T) {
 
 // With URLs for HTTP the client URLs are for gRPC alone; the gateway can be off; pprof can be on.
 func TestSeparateHTTP(t *testing.T) {
-	web := "http://" + reference.NeedAddress(t)
+	web := "http://" + need.Address(t)
 	p := launch(t, t.TempDir(), nil, "http", "--listen-client-http-urls="+web,
 		"--enable-grpc-gateway=false", "--enable-pprof")
 	p.await("successfully notified init daemon")

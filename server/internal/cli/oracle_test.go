@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	reference "sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 )
 
@@ -62,8 +62,8 @@ func roundTrip(t *testing.T, url, method, path, body string, headers ...string) 
 
 // TestHTTPAsEtcd asks etcd and the daemon the same and compares status, headers and body.
 func TestHTTPAsEtcd(t *testing.T) {
-	etcd := reference.NeedOracle(t).Etcd
-	url, peer := "http://"+reference.NeedAddress(t), "http://"+reference.NeedAddress(t)
+	etcd := need.Oracle(t).Etcd
+	url, peer := "http://"+need.Address(t), "http://"+need.Address(t)
 	reference := exec.Command(etcd, "--name=m", "--data-dir="+t.TempDir(),
 		"--listen-client-urls="+url, "--advertise-client-urls="+url, "--listen-peer-urls="+peer,
 		"--initial-advertise-peer-urls="+peer, "--initial-cluster=m="+peer)

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	reference "sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
 )
@@ -123,7 +123,7 @@ func (c *collector) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 // secretSources returns the flags, variables and file that give every secret setting to a member that uses them.
 func secretSources(t *testing.T, client, registry, traces string) (flags, env []string, file string) {
 	credentials := func(url string) string { return strings.Replace(url, "://", "://user:"+marker+"@", 1) }
-	peer := credentials("http://" + reference.NeedAddress(t))
+	peer := credentials("http://" + need.Address(t))
 	values := map[string]string{
 		"listen-client-urls": credentials(client), "advertise-client-urls": credentials(client),
 		"listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "cors": credentials(client),
@@ -182,7 +182,7 @@ func TestRunningMemberShowsNoSecret(t *testing.T) {
 			traces := httptest.NewServer(&received)
 			defer traces.Close()
 
-			dir, client := t.TempDir(), "http://"+reference.NeedAddress(t)
+			dir, client := t.TempDir(), "http://"+need.Address(t)
 			flags, variables, file := secretSources(t, client, registry.client, traces.URL)
 			writeFile(t, dir, "jwt.key", marker)
 			writeFile(t, dir, "config.json", file)
@@ -281,7 +281,7 @@ func TestProxiesShowNoSecret(t *testing.T) {
 			[]string{"/debug/pprof/cmdline", "/debug/pprof/goroutine?debug=2", "/health", "/metrics", "/proxy/metrics"},
 		},
 	} {
-		listen := reference.NeedAddress(t)
+		listen := need.Address(t)
 		args := append([]string{verb, "start", endpoints, "--listen-addr=" + listen}, c.flags...)
 		p := spawn(t, "http://"+listen, command(t, t.TempDir(), nil, args...))
 		p.await("successfully notified init daemon")

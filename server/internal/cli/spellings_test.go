@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	reference "sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
 )
@@ -23,7 +23,7 @@ type soleMember struct {
 }
 
 func newSoleMember(t *testing.T) soleMember {
-	return soleMember{t, "http://" + reference.NeedAddress(t), reference.NeedPort(t)}
+	return soleMember{t, "http://" + need.Address(t), need.Port(t)}
 }
 
 // start runs etcd, or Sluice if etcd is empty. In args, PORT stands for the peer port and DIR for dir.
@@ -86,7 +86,7 @@ func (m soleMember) run(etcd, dir string, args ...string) string {
 
 func TestRespelledConfigurationGivesEtcdsIdentity(t *testing.T) {
 	t.Parallel()
-	etcd := reference.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	cases := [][]string{
 		{"--initial-advertise-peer-urls=http://[::1]:PORT", "--initial-cluster=m=http://[0:0:0:0:0:0:0:0001]:PORT"},
 		{"--initial-cluster=m= HTTP://127.0.0.1:0PORT\r", "--log-outputs=stderr,file://DIR/a.log"},
@@ -121,7 +121,7 @@ func TestRestartIgnoresTheInitialCluster(t *testing.T) {
 func TestZeroAndNegativeNumbersStartWhereEtcdStarts(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	etcd := reference.NeedOracle(t).Etcd
+	etcd := need.Oracle(t).Etcd
 	for _, group := range settings.Table() {
 		for _, s := range group.Specs {
 			if group.Extension || s.FileOnly || !s.Type.Numeric() || s.Requires != "" {
@@ -142,7 +142,7 @@ func TestZeroAndNegativeNumbersStartWhereEtcdStarts(t *testing.T) {
 
 func TestMembershipChangesCompareAddresses(t *testing.T) {
 	t.Parallel()
-	m, port := newSoleMember(t), reference.NeedPort(t)
+	m, port := newSoleMember(t), need.Port(t)
 	p := m.start("", t.TempDir(), "--election-timeout=1000")
 	p.await("successfully notified init daemon")
 	plain := func(port string) string { return "http://" + net.JoinHostPort("127.0.0.1", port) }

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	reference "sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/slow"
 )
 
@@ -33,7 +33,7 @@ func TestMemberNamedEtcdKeepsOnlyPlainFilesInItsDataDirectory(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const etcd = "/usr/local/bin/etcd"
-	dir, client, peer := t.TempDir(), "http://"+reference.NeedAddress(t), "http://"+reference.NeedAddress(t)
+	dir, client, peer := t.TempDir(), "http://"+need.Address(t), "http://"+need.Address(t)
 	flags := []string{
 		"--name=m", "--data-dir=data", "--listen-client-urls=" + client, "--advertise-client-urls=" + client,
 		"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 )
@@ -263,7 +264,7 @@ func TestSignalUnderLoad(t *testing.T) {
 func TestBrokenDiskEndsTheProcess(t *testing.T) {
 	slow.Test(t)
 	if goruntime.GOOS != "linux" {
-		reference.SkipMissing(t, errors.New("a disk is broken by way of /proc/self/fd"))
+		need.SkipMissing(t, errors.New("a disk is broken by way of /proc/self/fd"))
 	}
 	for name, c := range map[string]struct {
 		rule string

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 )
 
 func TestCheckRejectsEveryKeyFileWithASkippedPart(t *testing.T) {
 	t.Chdir(t.TempDir())
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	whole := "\ufeff" + string(ca.KeyPEM) + "\ufeff" + string(ca.CertPEM)
 	for name, content := range map[string]string{
 		"good": whole, "bad": whole + string(ca.CertPEM[:200]),

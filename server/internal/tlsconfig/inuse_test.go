@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 )
 
 func TestABundleIsJudgedByTheCAsInUse(t *testing.T) {
 	now := time.Now()
-	newCA := func(name string, left time.Duration) *process.Identity {
-		return process.NewIdentity(t, nil, name, now.Add(-time.Hour), now.Add(left))
+	newCA := func(name string, left time.Duration) *pki.Identity {
+		return pki.NewIdentity(t, nil, name, now.Add(-time.Hour), now.Add(left))
 	}
 	retired, old, clients := newCA("retired", -time.Minute), newCA("old", time.Hour), newCA("clients", 2*time.Hour)
 	current, next := newCA("current", 3*time.Hour), newCA("next", 4*time.Hour)
@@ -23,11 +23,11 @@ func TestABundleIsJudgedByTheCAsInUse(t *testing.T) {
 	var s Set
 	server, err := s.Server(o)
 	check(t, err)
-	connect := func(ca *process.Identity) {
+	connect := func(ca *pki.Identity) {
 		chain := []*x509.Certificate{ca.Issue(t, "client").Leaf, ca.Leaf}
 		check(t, server.VerifyConnection(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{chain}}))
 	}
-	want := func(ca *process.Identity, why string) {
+	want := func(ca *pki.Identity, why string) {
 		t.Helper()
 		s.poll(now)
 		got := s.States()[0]

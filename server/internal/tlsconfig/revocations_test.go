@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 )
 
 func pemList(der []byte) string {
@@ -16,7 +16,7 @@ func pemList(der []byte) string {
 }
 
 // admitsWith returns a server's verdict on certificates, given the content of its revocation file.
-func admitsWith(t *testing.T, ca *process.Identity, content string) func(*x509.Certificate) bool {
+func admitsWith(t *testing.T, ca *pki.Identity, content string) func(*x509.Certificate) bool {
 	t.Helper()
 	o := newFiles(t, ca, ca.Issue(t, "server"))
 	o.CRLFile = filepath.Join(t.TempDir(), "crl")
@@ -29,7 +29,7 @@ func admitsWith(t *testing.T, ca *process.Identity, content string) func(*x509.C
 }
 
 func TestRevocationListsAreInForceAsPeopleSaveThem(t *testing.T) {
-	ca, other := process.NewCA(t, "ca"), process.NewCA(t, "other")
+	ca, other := pki.NewCA(t, "ca"), pki.NewCA(t, "other")
 	good, revoked := ca.Issue(t, "good"), ca.Issue(t, "revoked")
 	der, unrelated := ca.Revoke(t, revoked), other.Revoke(t, other.Issue(t, "revoked"))
 	list, first := pemList(der), pemList(unrelated)
@@ -70,7 +70,7 @@ func TestRevocationListsAreInForceAsPeopleSaveThem(t *testing.T) {
 }
 
 func TestSerialNumberThatAnotherCARevokedIsAdmittedIfTheIssuerHasAList(t *testing.T) {
-	ca, other := process.NewCA(t, "ca"), process.NewCA(t, "other")
+	ca, other := pki.NewCA(t, "ca"), pki.NewCA(t, "other")
 	revoked := other.Issue(t, "revoked")
 	twin := ca.Issue(t, "twin").Leaf
 	twin.SerialNumber = revoked.Leaf.SerialNumber

@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 )
 
 // caller is the address from which the peer connects. No hosts file names it.
@@ -94,7 +94,7 @@ func etcdVerdict(t *testing.T, o Options, client *tls.Config) error {
 
 func TestPeerNamesAreMatchedAsInEtcd(t *testing.T) {
 	defer func(r *net.Resolver) { net.DefaultResolver = r }(net.DefaultResolver)
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	id := ca.Issue(t, "")
 	files := newFiles(t, ca, id)
 	admitted := 0
@@ -116,7 +116,7 @@ func TestPeerNamesAreMatchedAsInEtcd(t *testing.T) {
 		check(t, err)
 		cert, err := x509.ParseCertificate(der)
 		check(t, err)
-		peer := &process.Identity{Certificate: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}}
+		peer := &pki.Identity{Certificate: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}}
 		for _, reverse := range []string{
 			"", "dead", "e1.peers.test", "alias.peers.test", "ALIAS.PEERS.TEST", "pod.m2.peers.test", "peers.test",
 			"xpeers.test",

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/slow"
 )
 
@@ -30,13 +30,13 @@ func write(t *testing.T, path string, content []byte) {
 	check(t, os.WriteFile(path, content, 0o600))
 }
 
-func writePair(t *testing.T, o Options, id *process.Identity) {
+func writePair(t *testing.T, o Options, id *pki.Identity) {
 	t.Helper()
 	write(t, o.CertFile, id.CertPEM)
 	write(t, o.KeyFile, id.KeyPEM)
 }
 
-func newFiles(t *testing.T, ca, id *process.Identity) Options {
+func newFiles(t *testing.T, ca, id *pki.Identity) Options {
 	dir := t.TempDir()
 	o := Options{
 		CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), TrustedCAFile: filepath.Join(dir, "ca"),
@@ -47,7 +47,7 @@ func newFiles(t *testing.T, ca, id *process.Identity) Options {
 }
 
 func TestBadFileLeavesLastGoodVersionAndWarnsOnce(t *testing.T) {
-	ca, now := process.NewCA(t, "ca"), time.Now()
+	ca, now := pki.NewCA(t, "ca"), time.Now()
 	good := ca.Issue(t, "")
 	for cause, damage := range map[string]func(*testing.T, Options){
 		"no such file": func(t *testing.T, o Options) { check(t, os.Remove(o.KeyFile)) },
@@ -60,7 +60,7 @@ func TestBadFileLeavesLastGoodVersionAndWarnsOnce(t *testing.T) {
 			write(t, o.CertFile, slices.Concat(good.CertPEM, ca.CertPEM[:200]))
 		},
 		"valid only from": func(t *testing.T, o Options) {
-			writePair(t, o, process.NewIdentity(t, ca, "", now.Add(-2*time.Hour), now.Add(-time.Hour)))
+			writePair(t, o, pki.NewIdentity(t, ca, "", now.Add(-2*time.Hour), now.Add(-time.Hour)))
 		},
 		"Common Name": func(t *testing.T, o Options) { writePair(t, o, ca.Issue(t, "root")) },
 	} {
@@ -88,11 +88,11 @@ func TestBadFileLeavesLastGoodVersionAndWarnsOnce(t *testing.T) {
 func TestCertificateIsUsedOnceItBecomesValid(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	ca, set := process.NewCA(t, "ca"), new(Set)
+	ca, set := pki.NewCA(t, "ca"), new(Set)
 	o := newFiles(t, ca, ca.Issue(t, "old"))
 	cfg, err := set.Server(o)
 	check(t, err)
-	next := process.NewIdentity(t, ca, "next", time.Now().Add(2*time.Second), time.Now().Add(time.Hour))
+	next := pki.NewIdentity(t, ca, "next", time.Now().Add(2*time.Second), time.Now().Add(time.Hour))
 	writePair(t, o, next)
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		set.poll(time.Now())
@@ -109,7 +109,7 @@ func TestCertificateIsUsedOnceItBecomesValid(t *testing.T) {
 }
 
 func TestMissingRevocationListRejectsEveryoneUntilItAppears(t *testing.T) {
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	id := ca.Issue(t, "client")
 	o := newFiles(t, ca, id)
 	o.CRLFile = filepath.Join(t.TempDir(), "crl")
@@ -125,7 +125,7 @@ func TestMissingRevocationListRejectsEveryoneUntilItAppears(t *testing.T) {
 }
 
 func TestMissingRevocationListDoesNotRejectClientsWithoutCertificate(t *testing.T) {
-	ca := process.NewCA(t, "ca")
+	ca := pki.NewCA(t, "ca")
 	o := newFiles(t, ca, ca.Issue(t, "server"))
 	o.TrustedCAFile, o.CRLFile = "", filepath.Join(t.TempDir(), "crl")
 	cfg, err := Server(o)
@@ -134,7 +134,7 @@ func TestMissingRevocationListDoesNotRejectClientsWithoutCertificate(t *testing.
 }
 
 func TestPipeIsReadOnce(t *testing.T) {
-	ca, set := process.NewCA(t, "ca"), new(Set)
+	ca, set := pki.NewCA(t, "ca"), new(Set)
 	pipe := filepath.Join(t.TempDir(), "ca")
 	check(t, syscall.Mkfifo(pipe, 0o600))
 	written := make(chan error, 1)
@@ -151,7 +151,7 @@ func TestPipeIsReadOnce(t *testing.T) {
 }
 
 func TestFailedRenewalIsRetried(t *testing.T) {
-	ca, set := process.NewCA(t, "ca"), new(Set)
+	ca, set := pki.NewCA(t, "ca"), new(Set)
 	o := newFiles(t, ca, ca)
 	attempts := 0
 	check(t, set.Renew(o.CertFile, o.KeyFile, func() error { attempts++; return syscall.ENOSPC }))

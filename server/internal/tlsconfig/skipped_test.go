@@ -10,10 +10,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 )
 
-func trusts(d *Dialer, cas ...*process.Identity) bool {
+func trusts(d *Dialer, cas ...*pki.Identity) bool {
 	want := x509.NewCertPool()
 	for _, ca := range cas {
 		want.AddCert(ca.Leaf)
@@ -26,7 +26,7 @@ func failing(s *Set) bool {
 }
 
 func TestRotatedCAFileIsUsedWhollyOrNotAtAll(t *testing.T) {
-	old, next := process.NewCA(t, "old"), process.NewCA(t, "next")
+	old, next := pki.NewCA(t, "old"), pki.NewCA(t, "next")
 	first, second := string(old.CertPEM), string(next.CertPEM)
 	for name, c := range map[string]struct {
 		content string
@@ -55,7 +55,7 @@ func TestRotatedCAFileIsUsedWhollyOrNotAtAll(t *testing.T) {
 
 // An upgrade must not stop a member that has been running with such a file.
 func TestPartlyDamagedFileIsUsedAndReportedAtTheStart(t *testing.T) {
-	ca, next := process.NewCA(t, "ca"), process.NewCA(t, "next")
+	ca, next := pki.NewCA(t, "ca"), pki.NewCA(t, "next")
 	id, damage := ca.Issue(t, ""), next.CertPEM[:200]
 	for name, path := range map[string]func(Options) (string, []byte){
 		"CA":          func(o Options) (string, []byte) { return o.TrustedCAFile, ca.CertPEM },
@@ -87,7 +87,7 @@ func TestPartlyDamagedFileIsUsedAndReportedAtTheStart(t *testing.T) {
 }
 
 func TestOldDamageDoesNotBlockARotation(t *testing.T) {
-	ca, next := process.NewCA(t, "ca"), process.NewCA(t, "next")
+	ca, next := pki.NewCA(t, "ca"), pki.NewCA(t, "next")
 	set, o := new(Set), newFiles(t, ca, ca)
 	damaged := slices.Concat(ca.CertPEM, ca.CertPEM[:200], []byte("\n"))
 	write(t, o.TrustedCAFile, damaged)

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/runtime/longtest"
@@ -207,7 +207,7 @@ func mapped(t *testing.T, path string) (total int64) {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	for line := range strings.Lines(string(maps)) {
 		var from, to int64
@@ -226,7 +226,7 @@ func descriptors(t *testing.T, path string) (n int) {
 	t.Helper()
 	fds, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	for _, fd := range fds {
 		if target, err := os.Readlink("/proc/self/fd/" + fd.Name()); err == nil && strings.HasPrefix(target, path) {

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/slow"
 )
 
@@ -211,7 +211,7 @@ func TestLastViewClosesOldFile(t *testing.T) {
 	r := start(t, Config{Path: path})
 	link := filepath.Join(t.TempDir(), "old") // keeps a name for the old file
 	if err := os.Link(path, link); err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	view := r.Acquire()
 	stream := openStream(t, r, 100)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 )
 
 // mappedKiB is how much of the file at path is resident in this process.
@@ -17,7 +17,7 @@ func mappedKiB(t *testing.T, path string) (n int) {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	ours := false
 	for line := range strings.Lines(string(maps)) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
@@ -188,7 +188,7 @@ func mappedBytes(t *testing.T, path string) int64 {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	var from, to, total int64
 	for line := range bytes.Lines(maps) {

@@ -15,6 +15,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
@@ -85,7 +86,7 @@ func lastSnapshot(t *testing.T, dir string) wal.Snapshot {
 // log written wholly here, with segments and snapshot records, does as well.
 func TestLogsOfEtcd(t *testing.T) {
 	longtest.Only(t)
-	d := testkit.Member(t, process.NeedOracle(t).Etcd, "--snapshot-count=20")
+	d := testkit.Member(t, need.Oracle(t).Etcd, "--snapshot-count=20")
 	e, dir := &etcd{d, t}, filepath.Join(d.Dir, "member", "wal")
 	e.start()
 	for i := range 50 { // 70 MB: past the border of the first segment

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/stages/persist/wal"
 )
 
@@ -88,7 +88,7 @@ func wantDamage(t *testing.T, dir, evidence string) {
 
 func needLinux(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		process.SkipMissing(t, errors.New("needs the birth time of a file, or space beyond its end"))
+		need.SkipMissing(t, errors.New("needs the birth time of a file, or space beyond its end"))
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
@@ -465,7 +465,7 @@ func TestLockIsOfOpenFileDescriptions(t *testing.T) {
 	create(t, wal.Config{Dir: filepath.Join(t.TempDir(), "wal"), SegmentBytes: 8192})
 	infos, err := filepath.Glob("/proc/self/fdinfo/*")
 	if err != nil || len(infos) == 0 {
-		process.SkipMissing(t, errors.New("no /proc/self/fdinfo here"))
+		need.SkipMissing(t, errors.New("no /proc/self/fdinfo here"))
 	}
 	for _, info := range infos {
 		if b, err := os.ReadFile(info); err == nil && bytes.Contains(b, []byte("OFDLCK ADVISORY  WRITE")) {

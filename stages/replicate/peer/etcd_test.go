@@ -19,6 +19,7 @@ import (
 
 	reference "sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
 	"sluice/internal/testkit/wait"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
@@ -37,7 +38,7 @@ type process struct {
 // newEtcd describes a member that is killed when the test ends.
 func newEtcd(t *testing.T, name string) *process {
 	t.Helper()
-	d := testkit.Member(t, reference.NeedOracle(t).Etcd, "--max-learners=2", "--strict-reconfig-check=false")
+	d := testkit.Member(t, need.Oracle(t).Etcd, "--max-learners=2", "--strict-reconfig-check=false")
 	d.Name = name
 	return &process{Daemon: d}
 }

@@ -12,6 +12,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -28,7 +30,7 @@ func besideRelease(t *testing.T, release string) *process.Cluster {
 func TestHealthyClusterWithAnOlderMemberHasNoFinding(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, release := range process.NeedReleases(t) {
+	for _, release := range need.Releases(t) {
 		c := besideRelease(t, release)
 		must(t, c.Start(t.Context()))
 		await(t, []string{"status", "--endpoint", c.Members[0].Client + "," + c.Members[1].Client}, 0, `\nOK: `)
@@ -39,7 +41,7 @@ func TestHealthyClusterWithAnOlderMemberHasNoFinding(t *testing.T) {
 func TestMembersAndCommandsOfTheLatestReleaseShareTheFindings(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	release := process.NeedLatestRelease(t)
+	release := need.LatestRelease(t)
 	c := besideRelease(t, release)
 	current, older := c.Members[0], c.Members[1]
 	must(t, c.Start(t.Context()))
@@ -69,7 +71,7 @@ func TestARestoredCopyWithTheSameIDsIsAFinding(t *testing.T) {
 	must(t, err)
 	a, b := testkit.Member(t, testkit.Sluice(t)), testkit.Member(t, testkit.Sluice(t))
 	for _, d := range []*process.Daemon{a, b} {
-		restore := exec.CommandContext(t.Context(), process.NeedOracle(t).Etcdutl, "snapshot", "restore", snapshot,
+		restore := exec.CommandContext(t.Context(), need.Oracle(t).Etcdutl, "snapshot", "restore", snapshot,
 			"--data-dir", d.Dir, "--name", "m1", "--initial-cluster", "m1="+a.Peer, "--initial-advertise-peer-urls", a.Peer)
 		if out, err := restore.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
@@ -82,7 +84,7 @@ func TestARestoredCopyWithTheSameIDsIsAFinding(t *testing.T) {
 
 func TestAPeerCertificateIsJudgedBeforeAnyRestart(t *testing.T) {
 	t.Parallel()
-	ca, other := process.NewCA(t, "peers"), process.NewCA(t, "clients")
+	ca, other := pki.NewCA(t, "peers"), pki.NewCA(t, "clients")
 	start := func(host string) (d *process.Daemon, dir string) {
 		flags := testkit.TLSFlags(t, "--peer-", ca, ca.Issue(t, "m1")) // for 127.0.0.1
 		d = testkit.Member(t, testkit.Sluice(t), flags...)

@@ -15,6 +15,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/need"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
@@ -100,7 +102,7 @@ func TestAFullDatabaseIsExplainedAndItsCommandsEndTheAlarm(t *testing.T) {
 		script := strings.Join(regexp.MustCompile(`(?m)^    \S.*$`).FindAllString(out, -1), "\n")
 		script = strings.Replace(script, "sluice usage", testkit.Sluice(t)+" usage", 1)
 		shell := exec.CommandContext(t.Context(), "/bin/sh", "-ec", script)
-		shell.Env = []string{"PATH=" + filepath.Dir(process.NeedOracle(t).Etcdctl), "ETCDCTL_ENDPOINTS=" + first.Peer}
+		shell.Env = []string{"PATH=" + filepath.Dir(need.Oracle(t).Etcdctl), "ETCDCTL_ENDPOINTS=" + first.Peer}
 		if text, err := shell.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", script, err, text)
 		}
@@ -162,7 +164,7 @@ func TestARejectedCertificateIsNamed(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, three(t))
 	c.SecurePeers()
-	first, ca := c.Members[0], process.NewCA(t, "other")
+	first, ca := c.Members[0], pki.NewCA(t, "other")
 	first.Extra = append(first.Extra, testkit.TLSFlags(t, "--peer-", ca, ca.Issue(t, "m1"))...)
 	must(t, errors.Join(first.Spawn(), c.Members[1].Spawn()))
 	await(t, []string{"status", "--data-dir", c.Members[1].Dir}, 1, `m1 is not connected: a certificate was rejected`)
@@ -171,7 +173,7 @@ func TestARejectedCertificateIsNamed(t *testing.T) {
 func TestEtcdAndOlderMembersAreShown(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := newCluster(t, []string{testkit.Sluice(t), process.NeedReleases(t)[1], process.NeedOracle(t).Etcd})
+	c := newCluster(t, []string{testkit.Sluice(t), need.Releases(t)[1], need.Oracle(t).Etcd})
 	current, older, etcd := c.Members[0], c.Members[1], c.Members[2]
 	etcd.Extra = append(etcd.Extra, "--quota-backend-bytes=1000000")
 	must(t, c.Start(t.Context()))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
@@ -51,7 +51,7 @@ func (m *member) want(text string) {
 	}
 }
 
-func chainFrom(t *testing.T, ca *process.Identity) []*x509.Certificate {
+func chainFrom(t *testing.T, ca *pki.Identity) []*x509.Certificate {
 	id := ca.Issue(t, "member")
 	pair, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM)
 	if err != nil {
@@ -60,7 +60,7 @@ func chainFrom(t *testing.T, ca *process.Identity) []*x509.Certificate {
 	return []*x509.Certificate{pair.Leaf}
 }
 
-func poolOf(cas ...*process.Identity) *x509.CertPool {
+func poolOf(cas ...*pki.Identity) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, ca := range cas {
 		pool.AppendCertsFromPEM(ca.CertPEM)
@@ -84,8 +84,8 @@ func TestCertificateThatLosesAnAdvertisedHostIsReported(t *testing.T) {
 
 func TestFindingLastsWhileAnyClientFails(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := start(t, tlsconfig.Loaded{Chain: chainFrom(t, process.NewCA(t, "old"))})
-		m.files.Chain = chainFrom(t, process.NewCA(t, "new"))
+		m := start(t, tlsconfig.Loaded{Chain: chainFrom(t, pki.NewCA(t, "old"))})
+		m.files.Chain = chainFrom(t, pki.NewCA(t, "new"))
 		m.connect(errDistrusted)
 		wait.Advance(time.Hour)
 		m.want("No new client has connected")
@@ -111,7 +111,7 @@ func TestRepeatedFailuresAreReportedWithoutAReload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				ca := process.NewCA(t, "ca")
+				ca := pki.NewCA(t, "ca")
 				m := start(t, tlsconfig.Loaded{Chain: chainFrom(t, ca), CAs: poolOf(ca)})
 				for range seriesMin / time.Second {
 					m.connect(test.err)
@@ -129,7 +129,7 @@ func TestRepeatedFailuresAreReportedWithoutAReload(t *testing.T) {
 }
 
 func TestRotationReportsOnlyTheConnectionsFromBeforeIt(t *testing.T) {
-	old, next := process.NewCA(t, "old"), process.NewCA(t, "new")
+	old, next := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 	m := start(t, tlsconfig.Loaded{Chain: chainFrom(t, old), CAs: poolOf(old)})
 	first, second := m.connect(nil), m.connect(nil)
 	m.files.CAs = poolOf(old, next)

@@ -12,6 +12,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
 )
 
@@ -30,7 +31,7 @@ func TestMemberNeverLetsTheRuntimeMonitorSleepLong(t *testing.T) {
 	external.Need(t)
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		process.SkipMissing(t, err)
+		need.SkipMissing(t, err)
 	}
 	t.Cleanup(process.CleanUp)
 	for name, flags := range map[string][]string{
