@@ -6,13 +6,17 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+)
 
-	"sluice/server/config"
+// The modes, as --auto-compaction-mode names them.
+const (
+	ModePeriodic = "periodic"
+	ModeRevision = "revision"
 )
 
 // Config of a compactor. All fields are needed.
 type Config struct {
-	Mode      string        // config.ModePeriodic or config.ModeRevision
+	Mode      string        // ModePeriodic or ModeRevision
 	Retention time.Duration // in revision mode the number of revisions to keep; above 0
 	Leading   func() bool
 	Revision  func() int64
@@ -26,9 +30,9 @@ func Run(ctx context.Context, cfg Config) {
 	var c core
 	field := zap.Duration("compact-period", cfg.Retention)
 	switch cfg.Mode {
-	case config.ModePeriodic:
+	case ModePeriodic:
 		c = newPeriodic(time.Now(), cfg.Retention)
-	case config.ModeRevision:
+	case ModeRevision:
 		c = &byRevision{keep: int64(cfg.Retention)}
 		field = zap.Int64("revision-compaction-retention", int64(cfg.Retention))
 	default:
@@ -43,13 +47,13 @@ func Run(ctx context.Context, cfg Config) {
 			return
 		case <-ticker.C:
 		}
-		if cfg.Mode == config.ModeRevision {
+		if cfg.Mode == ModeRevision {
 			c.record(cfg.Revision()) // the newest; a period looks at what it recorded a tick ago
 		}
 		if cfg.Leading() {
 			compact(ctx, cfg, c, field)
 		}
-		if cfg.Mode == config.ModePeriodic {
+		if cfg.Mode == ModePeriodic {
 			c.record(cfg.Revision())
 		}
 	}

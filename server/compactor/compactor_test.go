@@ -13,7 +13,6 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
-	"sluice/server/config"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -59,19 +58,19 @@ func want(t *testing.T, got []string, list ...string) {
 // Five minutes: the first compaction after the period, then every period, at the revision of a period and
 // a tick ago: the window holds one sample more than a period has ticks, and is full from then on.
 func TestPeriodShort(t *testing.T) {
-	got := script(t, config.ModePeriodic, 5*time.Minute, 16*time.Minute, never, always)
+	got := script(t, ModePeriodic, 5*time.Minute, 16*time.Minute, never, always)
 	want(t, got, "5m0s>1", "10m0s>271", "15m0s>571")
 }
 
 // Ten hours: the first after ten hours, then hourly, always at the revision of ten hours ago.
 func TestPeriodLong(t *testing.T) {
-	got := script(t, config.ModePeriodic, 10*time.Hour, 12*time.Hour+time.Minute, never, always)
+	got := script(t, ModePeriodic, 10*time.Hour, 12*time.Hour+time.Minute, never, always)
 	want(t, got, "10h0m0s>1", "11h0m0s>3241", "12h0m0s>6841")
 }
 
 // A failed compaction is tried again at the next tick, a tenth of the interval later.
 func TestRetry(t *testing.T) {
-	got := script(t, config.ModePeriodic, 5*time.Minute, 11*time.Minute, func(at time.Duration) error {
+	got := script(t, ModePeriodic, 5*time.Minute, 11*time.Minute, func(at time.Duration) error {
 		if at == 5*time.Minute {
 			return errors.New("no leader")
 		}
@@ -82,14 +81,14 @@ func TestRetry(t *testing.T) {
 
 // A follower records and does not compact; when it leads it goes on at once.
 func TestFollowerRecords(t *testing.T) {
-	got := script(t, config.ModePeriodic, 5*time.Minute, 13*time.Minute, never,
+	got := script(t, ModePeriodic, 5*time.Minute, 13*time.Minute, never,
 		func(at time.Duration) bool { return at > 12*time.Minute })
 	want(t, got, "12m30s>421")
 }
 
 // By number of revisions: every five minutes, nothing while fewer were made.
 func TestRevisions(t *testing.T) {
-	got := script(t, config.ModeRevision, 500, 16*time.Minute, never, always)
+	got := script(t, ModeRevision, 500, 16*time.Minute, never, always)
 	want(t, got, "10m0s>101", "15m0s>401")
 }
 

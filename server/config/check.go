@@ -19,12 +19,13 @@ import (
 	"sluice/runtime/address"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
+	"sluice/server/compactor"
 )
 
 // The modes of auto-compaction.
 const (
-	ModePeriodic = "periodic"
-	ModeRevision = "revision"
+	ModePeriodic = compactor.ModePeriodic
+	ModeRevision = compactor.ModeRevision
 	ModeQuota    = "quota"
 )
 
