@@ -33,22 +33,22 @@ var limitTests = map[string][]string{
 	},
 	"User or role name":        {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
 	"Learners":                 {"stages/apply/members.Learners"},
-	"Revision after a restore": {"runtime/internal/restore.BumpIsLimited"},
+	"Revision after a restore": {"runtime/offline/restore.BumpIsLimited"},
 	"Configuration file or root password file": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
 	},
 	"Nesting in a configuration file": {"server/config.NestingIsLimited"},
 	"Certificates, keys, CA bundles, revocation lists, age identities, AWS profiles and tokens, benchmark results": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
-		"internal/archive/store.FilesThatTheLibraryReadsAreLimited",
+		"runtime/offline/archive/store.FilesThatTheLibraryReadsAreLimited",
 	},
 	"Saved settings, and Sluice's other small files in the data and backup directories": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/rules.ShippedCodeReadsNoFileWithoutALimit",
 	},
-	"An object of the archive": {"internal/archive/store.OversizedObjectIsRefused"},
+	"An object of the archive": {"runtime/offline/archive/store.OversizedObjectIsRefused"},
 	"A compressed backup, once unpacked": {
-		"runtime/internal/restore.UnpackingStopsAtTheStatedSize",
-		"runtime/internal/restore.OnlyTheStartOfAnotherFileIsWritten",
+		"runtime/offline/restore.UnpackingStopsAtTheStatedSize",
+		"runtime/offline/restore.OnlyTheStartOfAnotherFileIsWritten",
 	},
 	"Queued client writes": {"stages/propose.WritesWaitInFrontOfAFullLane"},
 	"Queued lease revocations, membership, alarm and auth requests": {
@@ -186,7 +186,7 @@ var limitTests = map[string][]string{
 // otherLimitTests does the same for the limits that are described in prose, or only in the code.
 var otherLimitTests = map[string][]string{
 	"Automatic removals of dead voters": {
-		"runtime/internal/recovery/roles.DeadVotersAreRemovedOnePerLimitAndReplaced",
+		"runtime/workers/roles.DeadVotersAreRemovedOnePerLimitAndReplaced",
 	},
 	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
 	"Previous values of one revision": {
@@ -210,7 +210,7 @@ var otherLimitTests = map[string][]string{
 	"Client versions in metric labels": {"server/rpc.ClientVersionLabelsAreLimited"},
 	"Writes that wait for a result":    {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},
 	"Reports of usage by prefix": {
-		"internal/usage.ReportsTakeATenthOfTheTimeHoweverOftenTheyAreRequested",
+		"runtime/offline/usage.ReportsTakeATenthOfTheTimeHoweverOftenTheyAreRequested",
 	},
 	"Unacknowledged appends to a follower": {"stages/replicate.UnacknowledgedAppendsAreLimited"},
 	"Entries waiting for a follower's disk": {
@@ -233,75 +233,75 @@ var otherLimitTests = map[string][]string{
 	"HTTP/2 frames without content in a row": {"server/h2.FramesWithoutContentAreLimited"},
 	"Size of a peer message":                 {"stages/replicate/peer.HostileFrames"},
 	"Downloads from a donor": {
-		"runtime/internal/recovery/repair.DonorServesOneDownloadAtATime",
+		"runtime/workers/repair.DonorServesOneDownloadAtATime",
 	},
 	"No-ops that a donor commits for one request": {
-		"runtime/internal/recovery/repair.DonorCommitsALimitedNumberOfNoops",
+		"runtime/workers/repair.DonorCommitsALimitedNumberOfNoops",
 	},
 	"Disk space for a repair": {
-		"runtime/internal/space.RoomForEachKindOfCopy",
-		"runtime/internal/recovery/repair.UnusableDownloadLeavesNoFile",
+		"runtime/workers/space.RoomForEachKindOfCopy",
+		"runtime/workers/repair.UnusableDownloadLeavesNoFile",
 	},
 	"Repairs of a member": {
 		"tests/operations.DamagedDatabaseIsRepairedOnceAtStart",
 	},
 	"Routine defragmentations of a member": {
-		"runtime/internal/recovery/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm",
+		"runtime/workers/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm",
 	},
 	"Disk space for an automatic defragmentation": {
-		"runtime/internal/space.RoomForEachKindOfCopy",
-		"runtime/internal/space.AutomaticDefragmentationStopsAtTheReserve",
-		"runtime/internal/recovery/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
+		"runtime/workers/space.RoomForEachKindOfCopy",
+		"runtime/workers/space.AutomaticDefragmentationStopsAtTheReserve",
+		"runtime/workers/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
 	},
 	"Wait for a compaction to free its pages": {
-		"runtime/internal/recovery/autodefrag.CopyWaitsForARunningCompaction",
+		"runtime/workers/autodefrag.CopyWaitsForARunningCompaction",
 	},
 	"Wait for peers before disarming NOSPACE": {
-		"runtime/internal/recovery/autodefrag.AlarmIsHeldBrieflyAndForPeersUpToALimit",
+		"runtime/workers/autodefrag.AlarmIsHeldBrieflyAndForPeersUpToALimit",
 	},
 	"Backups of a member": {
-		"runtime/internal/recovery/backup.PruningKeepsTheNewest",
+		"runtime/workers/backup.PruningKeepsTheNewest",
 	},
 	"Disk space for a backup": {
-		"runtime/internal/space.RoomForEachKindOfCopy",
-		"runtime/internal/space.BackupLeavesTheReserveOfASharedVolume",
+		"runtime/workers/space.RoomForEachKindOfCopy",
+		"runtime/workers/space.BackupLeavesTheReserveOfASharedVolume",
 	},
 	"Time spent on backups": {
-		"runtime/internal/recovery/backup.BackupsTakeAtMostHalfOfTheTime",
+		"runtime/workers/backup.BackupsTakeAtMostHalfOfTheTime",
 	},
 	"Backlog of the archive": {
-		"runtime/internal/recovery/archive.OutageIsReportedAndCaughtUpWithoutAGap",
+		"runtime/workers/archive.OutageIsReportedAndCaughtUpWithoutAGap",
 		"runtime.DeadArchiveKeepsNoWALSegment",
 	},
-	"Revisions and times of that backlog": {"runtime/internal/recovery/archive.MarksAreBounded"},
+	"Revisions and times of that backlog": {"runtime/workers/archive.MarksAreBounded"},
 	"Time that a stalled archive upload pins the database": {
-		"runtime/internal/recovery/archive.LogFollowsABaseInFlight",
-		"runtime/internal/recovery/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
+		"runtime/workers/archive.LogFollowsABaseInFlight",
+		"runtime/workers/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
 	},
 	"Time that a stop waits for the archive": {
 		"runtime.StoppingAllMembersFlushesTheArchive",
-		"runtime/internal/recovery/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
+		"runtime/workers/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
 	},
 	"Age of the archive": {
-		"runtime/internal/recovery/archive.PruningKeepsEveryPointWithinKeep",
+		"runtime/workers/archive.PruningKeepsEveryPointWithinKeep",
 	},
 	"A stalled log write, until the leader steps down": {
-		"runtime/internal/leadership.LeaderStepsDownOnlyBeyondTheStallLimit",
+		"runtime/workers/leadership.LeaderStepsDownOnlyBeyondTheStallLimit",
 	},
 	"Rate of a scrub pass": {
-		"runtime/internal/recovery/scrub.PassesWaitForTheIntervalAndKeepTheirRate",
+		"runtime/workers/scrub.PassesWaitForTheIntervalAndKeepTheirRate",
 	},
 	"Time to check a slice": {
-		"runtime/internal/recovery/scrub.MemberAbstainsWhenItsViewIsOldOrInTheWay",
+		"runtime/workers/scrub.MemberAbstainsWhenItsViewIsOldOrInTheWay",
 	},
 	"Rounds for one slice": {
-		"runtime/internal/recovery/scrub.OutvotedMemberIsFencedWithItsReason",
+		"runtime/workers/scrub.OutvotedMemberIsFencedWithItsReason",
 	},
 	"Pause between a fenced member's requests for a pass": {
-		"runtime/internal/recovery/scrub.UnrepairedMemberCausesNoBusyLoop",
+		"runtime/workers/scrub.UnrepairedMemberCausesNoBusyLoop",
 	},
 	"Received scrub messages that are waiting": {
-		"runtime/internal/recovery/scrub.InvalidAndExcessMessagesAreRefused",
+		"runtime/workers/scrub.InvalidAndExcessMessagesAreRefused",
 	},
 	"Writes of up to 16 KiB": {
 		"server/h2.WaitingWritesOfConnectionsTakeTurns", "bench/memory.BurstWaitsAndIsNotRefused",
@@ -315,7 +315,7 @@ var otherLimitTests = map[string][]string{
 		"server/h2.WithheldRequestGetsNoWindowAndIsNoStall",
 	},
 	"Members that restart for a repair": {
-		"runtime/internal/recovery/repair.OneMemberRestartsAtATime",
+		"runtime/workers/repair.OneMemberRestartsAtATime",
 	},
 }
 

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
-	"sluice/runtime/internal/leases"
+	"sluice/runtime/workers/leases"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/expire"

@@ -1,8 +1,8 @@
 package runtime
 
 import (
-	"sluice/runtime/internal/quota"
-	"sluice/runtime/internal/system"
+	"sluice/runtime/workers/quota"
+	"sluice/runtime/workers/system"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 )

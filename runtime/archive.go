@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/recovery/archive"
+	"sluice/runtime/workers/archive"
 )
 
 // ArchiveOptions configures a member's archive. The zero value turns it off.

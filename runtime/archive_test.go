@@ -13,10 +13,10 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/archive/replay"
 	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
-	"sluice/runtime/internal/fence"
+	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/workers/fence"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )

@@ -1,11 +1,11 @@
 package runtime
 
 import (
-	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/join"
-	"sluice/runtime/internal/recovery"
-	"sluice/runtime/internal/restorable"
-	"sluice/runtime/internal/space"
+	"sluice/runtime/start/bootstrap"
+	"sluice/runtime/start/join"
+	"sluice/runtime/start/restorable"
+	"sluice/runtime/workers/recovery"
+	"sluice/runtime/workers/space"
 	"sluice/stages/apply/members"
 )
 

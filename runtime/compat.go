@@ -3,8 +3,8 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/compat"
+	"sluice/runtime/start/bootstrap"
+	"sluice/runtime/start/compat"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"path/filepath"
 
-	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/doctor"
+	"sluice/runtime/offline/doctor"
+	"sluice/runtime/start/bootstrap"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/wal"
 )

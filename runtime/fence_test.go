@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/leases"
 	"sluice/runtime/longtest"
+	"sluice/runtime/workers/announce"
+	"sluice/runtime/workers/fence"
+	"sluice/runtime/workers/leases"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
 	"sluice/stages/propose"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"sluice/runtime/internal/worker"
+	"sluice/runtime/workers/worker"
 )
 
 // fileCheckInterval bounds how long a member acknowledges writes after it has lost its files.

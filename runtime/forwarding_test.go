@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice/internal/testkit/slow"
-	"sluice/runtime/internal/leases"
+	"sluice/runtime/workers/leases"
 	"sluice/stages/expire"
 	"sluice/stages/replicate/peer"
 )

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/runtime/internal/monitor"
-	"sluice/runtime/internal/remote"
+	"sluice/runtime/workers/monitor"
+	"sluice/runtime/workers/remote"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 )

@@ -3,8 +3,8 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/leases"
-	"sluice/runtime/internal/lineage"
+	"sluice/runtime/start/lineage"
+	"sluice/runtime/workers/leases"
 	"sluice/tracing"
 )
 

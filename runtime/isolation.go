@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/internal/worker"
+	"sluice/runtime/workers/worker"
 )
 
 // isolationElections is how many election timeouts a restarted member waits for a leader. A cluster that restarts as a

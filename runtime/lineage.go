@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/lineage"
+	"sluice/runtime/start/lineage"
 )
 
 func (n *network) openLineage() (*lineage.Keeper, error) {

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/runtime/internal/remote"
+	"sluice/runtime/workers/remote"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/mvcc"

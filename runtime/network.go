@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
-	"sluice/runtime/internal/lineage"
-	"sluice/runtime/internal/remote"
+	"sluice/runtime/start/lineage"
+	"sluice/runtime/workers/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"

@@ -7,13 +7,13 @@ import (
 	"sync"
 	"time"
 
-	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/notice"
-	"sluice/runtime/internal/recovery/repair"
-	"sluice/runtime/internal/restore"
-	"sluice/runtime/internal/retired"
-	"sluice/runtime/internal/space"
-	"sluice/runtime/internal/worker"
+	"sluice/runtime/offline/restore"
+	"sluice/runtime/start/bootstrap"
+	"sluice/runtime/start/notice"
+	"sluice/runtime/start/retired"
+	"sluice/runtime/workers/repair"
+	"sluice/runtime/workers/space"
+	"sluice/runtime/workers/worker"
 )
 
 // New opens the data directory and builds the member. Nothing runs until Start; a caller that does not start it must

@@ -3,7 +3,7 @@ package runtime
 import (
 	"sluice/internal/pacer"
 	"sluice/mailbox"
-	"sluice/runtime/internal/space"
+	"sluice/runtime/workers/space"
 	"sluice/stages/apply/backend"
 	"sluice/tracing"
 )

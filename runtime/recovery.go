@@ -3,9 +3,9 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/recovery"
-	"sluice/runtime/internal/recovery/health"
+	"sluice/runtime/workers/fence"
+	"sluice/runtime/workers/health"
+	"sluice/runtime/workers/recovery"
 	"sluice/stages/apply/members"
 )
 

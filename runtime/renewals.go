@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/leases"
+	"sluice/runtime/workers/leases"
 )
 
 // localLeases returns the expire stage as renewals use it. The shortest lease lasts one and a half election timeouts

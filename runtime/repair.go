@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"sluice/runtime/internal/recovery"
-	"sluice/runtime/internal/recovery/repair"
+	"sluice/runtime/workers/recovery"
+	"sluice/runtime/workers/repair"
 )
 
 // ErrRestart is the failure of a member with AutoRepair that has stopped so that the next New can repair its database.

@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/restore"
+	"sluice/runtime/offline/restore"
 )
 
 // RestoreConfig describes a backup and the member to create from it.

@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/restore"
+	"sluice/runtime/offline/restore"
 	"sluice/stages/apply/members"
 )
 

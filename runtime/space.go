@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/space"
+	"sluice/runtime/workers/space"
 )
 
 // ErrOutOfSpace means that this member cannot store entries, although the other members may. A request that fails with

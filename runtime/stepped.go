@@ -7,9 +7,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/recovery/repair"
+	"sluice/runtime/workers/announce"
+	"sluice/runtime/workers/fence"
+	"sluice/runtime/workers/repair"
 	"sluice/stages/apply"
 	"sluice/stages/persist/wal"
 	"sluice/stages/propose"

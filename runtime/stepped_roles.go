@@ -6,9 +6,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/join"
-	"sluice/runtime/internal/recovery/roles"
+	"sluice/runtime/start/join"
+	"sluice/runtime/workers/announce"
+	"sluice/runtime/workers/roles"
 	"sluice/stages/replicate"
 )
 

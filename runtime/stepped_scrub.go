@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/recovery/scrub"
+	"sluice/runtime/workers/announce"
+	"sluice/runtime/workers/fence"
+	"sluice/runtime/workers/scrub"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/mvcc"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"sluice/mailbox"
-	"sluice/runtime/internal/leases"
 	"sluice/runtime/longtest"
+	"sluice/runtime/workers/leases"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"

@@ -3,9 +3,9 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/join"
-	"sluice/runtime/internal/space"
+	"sluice/runtime/start/bootstrap"
+	"sluice/runtime/start/join"
+	"sluice/runtime/workers/space"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/wal"
 )

@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/internal/usage"
+	"sluice/runtime/offline/usage"
 	"sluice/stages/apply"
 )
 

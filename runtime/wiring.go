@@ -5,8 +5,8 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/mailbox"
-	"sluice/runtime/internal/join"
-	"sluice/runtime/internal/worker"
+	"sluice/runtime/start/join"
+	"sluice/runtime/workers/worker"
 	"sluice/stages/watch"
 )
 

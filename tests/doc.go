@@ -46,7 +46,7 @@
 //	go test -C tests/browser -run Truth -all-faults -timeout 30m            # each fault in status, page and alerts
 //	go test ./tests/kubeadm -run RevertsLeave -combinations 20 -timeout 30m  # undo under a real API server
 //	go test ./server/internal/cli/undo/kubernetes -seeds 1000                # the same against a model
-//	go test ./runtime/internal/recovery/autocompact -seeds 1000 -timeout 1h  # quota mode on real bbolt files
+//	go test ./runtime/workers/autocompact -seeds 1000 -timeout 1h  # quota mode on real bbolt files
 //	go test ./runtime -run OnFewConnections -forwarded-leases 10000
 //	go test ./tests/observe -jaeger -puts 100000
 //	go test ./tests/damage -v -full -timeout 2h  # prints how much damage is refused or goes undetected

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/internal/usage"
+	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
 	"sluice/server/internal/browser"
 	"sluice/server/internal/caller"

@@ -19,7 +19,7 @@ import (
 	"sluice/runtime/address"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
-	"sluice/server/compactor"
+	"sluice/runtime/workers/compactor"
 )
 
 // The modes of auto-compaction.

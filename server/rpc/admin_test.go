@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/reconfig"
+	"sluice/runtime/reconfig"
 	"sluice/server/internal/transport"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/reconfig"
 	"sluice/runtime/address"
+	"sluice/runtime/reconfig"
 	"sluice/server/internal/calltrace"
 	"sluice/stages/apply/members"
 )

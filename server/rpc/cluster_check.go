@@ -6,9 +6,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/reconfig"
 	"sluice/runtime"
 	"sluice/runtime/address"
+	"sluice/runtime/reconfig"
 	"sluice/stages/apply/members"
 )
 

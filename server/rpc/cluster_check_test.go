@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/reconfig"
+	"sluice/runtime/reconfig"
 	"sluice/stages/apply/members"
 	"sluice/tracing/metrics"
 )

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/changed"
-	"sluice/internal/reconfig"
 	"sluice/runtime"
+	"sluice/runtime/reconfig"
 	"sluice/server/internal/serving"
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"

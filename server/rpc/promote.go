@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
-	"sluice/internal/reconfig"
+	"sluice/runtime/reconfig"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/replicate/peer/ask"

@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/archive/format"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
+	"sluice/runtime/offline/archive/format"
 )
 
 // loginArchive is a member with authentication that archives to a directory.

@@ -8,9 +8,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/dbcheck"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/wait"
+	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/persist/wal"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/traffic"
-	"sluice/internal/dbcheck"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
+	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/persist/wal"
 )
 

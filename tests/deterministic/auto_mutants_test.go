@@ -6,7 +6,7 @@ import (
 )
 
 func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
-	const dir = "runtime/internal/join/"
+	const dir = "runtime/start/join/"
 	for _, m := range []mutant{{
 		name: "a majority of empty members founds a cluster",
 		file: dir + "core_found.go", old: "len(causes) > 0", new: "len(causes) >= len(all)",
@@ -16,7 +16,7 @@ func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
 		name: "all IDs follow from the flags",
 		file: dir + "found.go", old: "rand.Text()", new: "rand.Text()[:0]",
 		also: &mutant{
-			file: "runtime/internal/bootstrap/place.go",
+			file: "runtime/start/bootstrap/place.go",
 			old:  "ticket := rand.Text()", new: "ticket := rand.Text()\nif !renew {\nticket = c.Name\n}",
 		},
 		want: "two clusters mix",

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/reconfig"
+	"sluice/runtime/reconfig"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

@@ -83,5 +83,5 @@
 //
 //	go test ./tests/deterministic -run StaysSafe -seed 17 -seeds 1 -print-trace
 //
-// The archive has its own simulation, in runtime/internal/recovery/archive.
+// The archive has its own simulation, in runtime/workers/archive.
 package deterministic

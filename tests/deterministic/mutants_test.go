@@ -48,16 +48,16 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		want: "read-index context .* twice",
 	}, {
 		name: "a change is checked only by the member that receives it",
-		file: "internal/reconfig/check.go", old: "r.kind, r.subject, err = decode(change.ConfChange); err != nil",
+		file: "runtime/reconfig/check.go", old: "r.kind, r.subject, err = decode(change.ConfChange); err != nil",
 		new:  "r.kind, r.subject, err = decode(change.ConfChange); r.Forwarded && r.kind != promote",
 		want: "a strict change",
 	}, {
 		name: "the leader does not wait for responses",
-		file: "internal/reconfig/check.go", old: "refused.err == nil && r.leads() {", new: "false {",
+		file: "runtime/reconfig/check.go", old: "refused.err == nil && r.leads() {", new: "false {",
 		want: "a strict change",
 	}, {
 		name: "a voter that stores nothing counts as live",
-		file: "internal/reconfig/live.go", old: "e.Stored >= e.Due", new: "true",
+		file: "runtime/reconfig/live.go", old: "e.Stored >= e.Due", new: "true",
 		want: "a strict change",
 	}, {
 		name: "entries are not synced",
@@ -65,15 +65,15 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		outcomesOnly: true, want: "before it was durable",
 	}, {
 		name: "a repair accepts a copy that ends within the log",
-		file: "runtime/internal/recovery/repair/core.go", old: "return index > last", new: "return true",
+		file: "runtime/workers/repair/core.go", old: "return index > last", new: "return true",
 		outcomesOnly: true, want: "synced .* and recovered|lost committed|does not start",
 	}, {
 		name: "a repair drops the vote",
-		file: "runtime/internal/recovery/repair/core.go", old: "Vote: old.Vote, ", new: "",
+		file: "runtime/workers/repair/core.go", old: "Vote: old.Vote, ", new: "",
 		outcomesOnly: true, want: "synced .* and recovered|two leaders",
 	}, {
 		name: "a repair keeps an old term",
-		file: "runtime/internal/recovery/repair/core.go", old: "donorTerm > old.Term", new: "false",
+		file: "runtime/workers/repair/core.go", old: "donorTerm > old.Term", new: "false",
 		want: "committed it",
 	}, {
 		name: "a chunk of events has the store's revision",

@@ -145,7 +145,7 @@ func (s *rolesSimulation) replacementPossible() bool {
 }
 
 func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
-	const core, guard = "runtime/internal/recovery/roles/core.go", "stages/replicate/guard.go"
+	const core, guard = "runtime/workers/roles/core.go", "stages/replicate/guard.go"
 	for _, m := range []mutant{{
 		name: "a deposed leader forwards its change",
 		file: guard, old: "!c.leads() || c.node.BasicStatus().GetTerm() != g.Term", new: "false",

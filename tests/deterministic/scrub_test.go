@@ -62,7 +62,7 @@ func TestScrubbingFencesOnlyDamagedMinorities(t *testing.T) {
 }
 
 func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
-	const core, judge = "runtime/internal/recovery/scrub/core.go", "runtime/internal/recovery/scrub/judge.go"
+	const core, judge = "runtime/workers/scrub/core.go", "runtime/workers/scrub/judge.go"
 	for _, m := range []mutant{{
 		name: "any two voters are a majority",
 		file: judge, old: "max(majority, witnessesMin)", new: "witnessesMin",

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/archive/format"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/s3dir"
+	"sluice/runtime/offline/archive/format"
 )
 
 // startOnS3 is startLatest for an archive that the members reach through an S3 server.

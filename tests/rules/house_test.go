@@ -193,15 +193,15 @@ func TestMemberOnlyWiresItsParts(t *testing.T) {
 			}
 		}
 		for _, spec := range file.Imports {
-			p, _ := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "sluice/runtime/internal/recovery/")
+			p, _ := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "sluice/runtime/workers/recovery/")
 			if p == "backup" || p == "autodefrag" {
-				t.Errorf("%s imports %s: build and run recovery workers in runtime/internal/recovery", name, p)
+				t.Errorf("%s imports %s: build and run recovery workers in runtime/workers/recovery", name, p)
 			}
 		}
 	})
 	if len(methods) == 0 || len(methods) > methodsMax {
 		t.Errorf("%d private methods and functions take a Member, want 1 to %d: put rules for disk space in "+
-			"runtime/internal/space, recovery in runtime/internal/recovery, and any other feature in a new package: %v",
+			"runtime/workers/space, recovery in runtime/workers/recovery, and any other feature in a new package: %v",
 			len(methods), methodsMax, methods)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/dbcheck"
 	"sluice/internal/testkit"
+	"sluice/runtime/offline/dbcheck"
 	"sluice/server/tune"
 	"sluice/stages/wire"
 )

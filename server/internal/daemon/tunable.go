@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"sluice/internal/usage"
 	"sluice/runtime"
+	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 	"sluice/server/admin"

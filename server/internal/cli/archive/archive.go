@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sluice/internal/archive/replay"
 	"sluice/internal/help"
+	"sluice/runtime/offline/archive/replay"
 	"sluice/server/internal/adminclient"
 )
 

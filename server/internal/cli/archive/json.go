@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"sluice/internal/archive/format"
-	"sluice/internal/archive/replay"
 	"sluice/internal/text"
+	"sluice/runtime/offline/archive/format"
+	"sluice/runtime/offline/archive/replay"
 )
 
 // jsonSpan is a run of restorable revisions.

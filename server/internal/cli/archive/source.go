@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sluice/internal/archive/replay"
+	"sluice/runtime/offline/archive/replay"
 )
 
 // AddFlags adds the flags for reading an archive. The caller sets source.URL.

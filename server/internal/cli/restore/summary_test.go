@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/archive/replay"
 	"sluice/runtime"
+	"sluice/runtime/offline/archive/replay"
 )
 
 func TestOnlyAStateThatWasNotChosenByRevisionHasATime(t *testing.T) {

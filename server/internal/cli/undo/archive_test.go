@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/internal/archive/format"
-	"sluice/internal/archive/replay"
+	"sluice/runtime/offline/archive/format"
+	"sluice/runtime/offline/archive/replay"
 	"sluice/server/internal/cli/undo/kubernetes"
 )
 

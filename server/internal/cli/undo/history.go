@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/internal/archive/replay"
 	"sluice/internal/help"
+	"sluice/runtime/offline/archive/replay"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )

@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/internal/archive/replay"
-	"sluice/internal/dbcheck"
+	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/wire"
 )
 

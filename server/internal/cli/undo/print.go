@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/internal/archive/format"
-	"sluice/internal/usage"
+	"sluice/runtime/offline/archive/format"
+	"sluice/runtime/offline/usage"
 	"sluice/server/internal/cli/undo/kubernetes"
 )
 

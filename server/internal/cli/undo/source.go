@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/internal/archive/format"
-	"sluice/internal/archive/replay"
+	"sluice/runtime/offline/archive/format"
+	"sluice/runtime/offline/archive/replay"
 	"sluice/server/internal/cli/archive"
 )
 

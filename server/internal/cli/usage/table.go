@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice/internal/text"
-	"sluice/internal/usage"
+	"sluice/runtime/offline/usage"
 )
 
 // table formats a report for a terminal. Its prefixes are already printable.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"sluice/internal/help"
-	"sluice/internal/usage"
+	"sluice/runtime/offline/usage"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"

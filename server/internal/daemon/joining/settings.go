@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"sluice/internal/archive/replay"
 	"sluice/internal/durable/smallfile"
 	"sluice/internal/keyfile"
 	"sluice/runtime"
+	"sluice/runtime/offline/archive/replay"
 	"sluice/server/config"
 	"sluice/server/internal/cli/restore"
 	"sluice/server/internal/redact"

@@ -1,5 +1,5 @@
 // Package joining is the daemon's part of --initial-cluster-state=auto: its settings, its peer requests, and the pages
-// of a member that has no data yet. The decisions are in runtime/internal/join.
+// of a member that has no data yet. The decisions are in runtime/start/join.
 package joining
 
 import (

@@ -1,0 +1,86 @@
+package lineage
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"sluice/internal/condition"
+	"sluice/internal/text"
+	"sluice/runtime/start/retired"
+	"sluice/runtime/workers/remote"
+	"sluice/stages/apply/members"
+)
+
+const (
+	runbook = "two-clusters-have-the-same-id"
+	// strangerReported is how long a refused peer is reported if this cluster does not list it, and so cannot remove it.
+	strangerReported = time.Hour
+)
+
+// rival is a peer that this member refuses.
+type rival struct {
+	Revision int64 `json:"revision"`
+	Served   bool  `json:"served,omitempty"` // otherwise it has only lost its data
+
+	met time.Time // of the last refusal; zero if that was before this start
+}
+
+// over reports whether the rival id needs no more attention.
+func (r rival) over(id uint64, table *members.Table) bool {
+	_, listed := table.Get(id)
+	return table.Removed(id) || !listed && time.Since(r.met) > strangerReported
+}
+
+// judge returns an error if this member must stop after refusing peer. The caller holds mu.
+func (k *Keeper) judge(peer claim, table *members.Table) error {
+	if peer.disowns(k.own) && !k.own.hasServed() {
+		return fmt.Errorf("member %s has already been bootstrapped: %s remembers it with other data than that in %s, "+
+			"and has revision %d. Put its data back, or see %sreplace-a-member",
+			remote.Hex(k.own.Member), name(peer.Member, table), k.cfg.DataDir, peer.Revision, condition.Runbooks)
+	}
+	// If each remembers the other with different data, nothing shows which cluster came first.
+	if peer.disowns(k.own) && peer.HasQuorum && !k.own.disowns(peer) {
+		return fmt.Errorf("two clusters have the same ID: %s has revision %d, and this member has revision %d. See %s%s: %w",
+			name(peer.Member, table), peer.Revision, k.cfg.Revision(), condition.Runbooks, runbook, retired.ErrSecondCluster)
+	}
+	var others []string
+	voters := table.Voters()
+	for _, m := range voters {
+		if r := k.rivals[m.ID]; r.Served && !r.met.IsZero() {
+			others = append(others, fmt.Sprintf("%s at revision %d", name(m.ID, table), r.Revision))
+		}
+	}
+	// A joining member passes through old memberships while it follows its leader.
+	if len(others) == 0 || len(voters)-len(others) > len(voters)/2 || k.cfg.HasLeader() {
+		return nil
+	}
+	return fmt.Errorf("two clusters have the same ID, as when members lose their data and bootstrap again. %s holds one "+
+		"of them, at revision %d. It is unchanged, and may be the last copy. The other cluster is on %s. See %s%s",
+		k.cfg.DataDir, k.cfg.Revision(), text.List(others), condition.Runbooks, runbook)
+}
+
+func (k *Keeper) findings() (list []condition.Condition) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	table := k.refresh()
+	for _, id := range slices.Sorted(maps.Keys(k.rivals)) {
+		finding := condition.OtherCluster.Warn("%s is refused, because it has lost the data with which it was a member.",
+			name(id, table)).See("replace-a-member")
+		if r := k.rivals[id]; r.Served {
+			finding = condition.OtherCluster.Bad("%s has the data of another cluster with the same ID, at revision %d. "+
+				"This cluster lacks those writes, and that member may have their last copy.",
+				name(id, table), r.Revision).See(runbook)
+		}
+		list = append(list, finding)
+	}
+	return list
+}
+
+func name(id uint64, table *members.Table) string {
+	if m, _ := table.Get(id); m.Name != "" {
+		return text.Printable(m.Name)
+	}
+	return "member " + remote.Hex(id)
+}

@@ -1,0 +1,72 @@
+package integrity
+
+import (
+	"slices"
+
+	"go.uber.org/zap"
+
+	"sluice/internal/changed"
+	"sluice/internal/condition"
+	"sluice/runtime/workers/fence"
+)
+
+// unidentifiedDetail is the detail of the fence for a mismatch with the stored sum.
+const unidentifiedDetail = "the keys and values do not match their stored sum of checksums"
+
+// Summed implements changed.Auditor. A mismatch is listed like a changed value, so it stops backups and survives
+// restarts. No sum is stored while it is listed, so a matching one belongs to a database that has replaced this one.
+func (g *Guard) Summed(stored, found uint32) {
+	if stored == found {
+		g.forgetUnidentified("the database has been replaced")
+		return
+	}
+	v := changed.Value{Written: stored, Found: found}
+	g.mu.Lock()
+	if known := g.Known(); !slices.ContainsFunc(known, changed.Value.Unidentified) {
+		g.log(v)
+		g.set(append([]changed.Value{v}, known...))
+	}
+	g.mu.Unlock()
+	g.FenceUnidentified()
+}
+
+// FenceUnidentified fences a member that has an unidentified changed value, unless it is the only voter. Any read may
+// return that value, so the member does not wait until another voter is known to be sound. The fence is a precaution:
+// a scrub pass lifts or confirms it.
+//
+// It must be called once the membership is known, and before the member serves.
+func (g *Guard) FenceUnidentified() {
+	others, _ := g.cfg.Voters()
+	_, fenced := g.cfg.Fence.Marker()
+	if len(others) > 0 && !fenced && slices.ContainsFunc(g.Known(), changed.Value.Unidentified) {
+		g.cfg.Fence.Raise(fence.Disputed, unidentifiedDetail)
+	}
+}
+
+// Confirmed reports that a scrub pass of the fenced member has agreed with a majority. That of a sole voter proves
+// nothing.
+func (g *Guard) Confirmed() {
+	if others, _ := g.cfg.Voters(); len(others) > 0 {
+		g.forgetUnidentified("a scrub pass has agreed with a majority")
+	}
+}
+
+func (g *Guard) forgetUnidentified(reason string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if known := g.Known(); slices.ContainsFunc(known, changed.Value.Unidentified) {
+		g.env.Log.Info("the mismatch with the stored sum of checksums is resolved", zap.String("reason", reason))
+		g.set(slices.DeleteFunc(slices.Clone(known), changed.Value.Unidentified))
+	}
+}
+
+func (g *Guard) logUnidentified() {
+	g.env.Log.Error(unidentifiedDetail, zap.String("remedy", "a member with peers compares its data with theirs; "+
+		"otherwise restore a backup, or stop the member and delete "+g.path()+" to accept its data as it is"))
+}
+
+func unidentifiedCondition() condition.Condition {
+	return condition.ChangedValue.Bad("{member} has a key or value that changed on its disk, cannot tell which, and " +
+		"takes no backups. If it has peers and stays fenced, repair or replace it. If it is the only voter, restore a " +
+		"backup, or stop it and delete member/snap/" + fileName + " to accept the data.")
+}

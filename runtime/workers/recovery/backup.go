@@ -1,0 +1,39 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"sluice/runtime/offline/archive/store"
+	"sluice/runtime/settings"
+	"sluice/runtime/workers/backup"
+)
+
+// Backups builds the worker that takes periodic backups.
+func (w *Workers) Backups() func(context.Context) error {
+	c, s := &w.cfg, &w.stages
+	failures := backup.NewFailures(c.Metrics.Registry())
+	if c.BackupDir == "" {
+		return off
+	}
+	return backup.New(w.env, backup.Config{
+		Dir: c.BackupDir, Keep: c.BackupKeep, Ledger: filepath.Join(c.SnapDir, backup.LedgerName),
+		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
+		Board:    w.Board, Ready: s.Ready, Failures: failures,
+		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,
+		CheckRoom:    func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
+		SharesVolume: func() bool { return store.SameFileSystem(c.BackupDir, c.SnapDir) },
+		Revision:     s.Store.Revision,
+		Removed:      func(id uint64) bool { return c.Auto != nil && s.Store.Tables().Members.Removed(id) },
+		Corrupt: func() bool {
+			return slices.ContainsFunc(s.Store.Tables().Alarms, func(a *pb.AlarmMember) bool {
+				return a.Alarm == pb.AlarmType_CORRUPT
+			})
+		},
+	}).Run
+}

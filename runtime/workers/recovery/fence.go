@@ -1,0 +1,61 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+
+	"sluice/runtime/workers/announce"
+	"sluice/runtime/workers/fence"
+	"sluice/runtime/workers/remote"
+)
+
+// openFence restores the fence from its marker.
+func (w *Workers) openFence(clusterID uint64, existing bool) (err error) {
+	w.Fence, err = fence.Open(w.env, fence.Config{
+		SnapDir: w.cfg.SnapDir, ClusterID: clusterID, Existing: existing, Peers: w.fencePeers,
+		Publish: func(fenced bool) { w.Board.Update(func(s *announce.Status) { s.Fenced = fenced }) },
+	})
+	if err != nil || !w.cfg.ForceNewCluster {
+		return err
+	}
+	if marker, fenced := w.Fence.Marker(); fenced { // no majority would be left to check or replace its data
+		return fmt.Errorf("cannot force a new cluster: %w (%s); remove the flag, use an unfenced member or a backup, "+
+			"or delete %s to accept this member's data", fence.ErrFenced, marker, fence.Path(w.cfg.SnapDir))
+	}
+	return nil
+}
+
+func (w *Workers) fencePeers() (peers []fence.Peer) {
+	table := w.cfg.Network.Members()
+	if table == nil { // apply is not built yet
+		return nil
+	}
+	for _, x := range remote.Others(table.List(), w.env.ID) {
+		peers = append(peers, fence.Peer{ID: x.ID, URLs: x.PeerURLs})
+	}
+	return peers
+}
+
+// LeaderTerm returns the term that this member leads, or 0. It hides the leadership of a fenced member from the
+// workers that act on local state.
+func (w *Workers) LeaderTerm() uint64 {
+	if w.Fence.Fenced() {
+		return 0
+	}
+	return w.stages.Raft.LeaderTerm()
+}
+
+// RaiseCorrupt proposes the CORRUPT alarm for the member id. It drops the verdict of a hash check that began before
+// this member was fenced, because the alarm would stop the whole cluster.
+func (w *Workers) RaiseCorrupt(ctx context.Context, id uint64) error {
+	if err := w.Fence.Err(); err != nil {
+		return err
+	}
+	return w.stages.Alarms.RaiseCorrupt(ctx, id)
+}
+
+// PeerFenced reports whether the member id has announced that it is fenced.
+func (w *Workers) PeerFenced(id uint64) bool {
+	status, _ := w.Board.Peer(id)
+	return status.Fenced
+}
