@@ -163,7 +163,7 @@ var limitTests = map[string][]string{
 	"`tracing`, if enabled": {
 		"tracing.AFillingQueueShedsTheCommonestFirst", "server/internal/memory.TracingTakesItsMemoryFromTheValueCache",
 	},
-	"`go-heap`": {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
+	"`go-heap`": {"server/cli.SoftLimitStaysAboveTheLiveHeap"},
 	"A larger response": {
 		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
 		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",

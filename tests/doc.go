@@ -45,7 +45,7 @@
 //	go test -C tests/browser ./... -slow-disk 200ms                         # -pictures DIR keeps screenshots
 //	go test -C tests/browser -run Truth -all-faults -timeout 30m            # each fault in status, page and alerts
 //	go test ./tests/kubeadm -run RevertsLeave -combinations 20 -timeout 30m  # undo under a real API server
-//	go test ./server/internal/cli/undo/kubernetes -seeds 1000                # the same against a model
+//	go test ./server/cli/undo/kubernetes -seeds 1000                # the same against a model
 //	go test ./runtime/workers/autocompact -seeds 1000 -timeout 1h  # quota mode on real bbolt files
 //	go test ./runtime -run OnFewConnections -forwarded-leases 10000
 //	go test ./tests/observe -jaeger -puts 100000

@@ -15,7 +15,7 @@ import (
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/puts"
 	"sluice/runtime/settings"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 // The load: a closed loop of puts, spread over the members.

@@ -38,7 +38,7 @@ import (
 	"sluice/bench/internal/trial"
 	"sluice/bench/process"
 	"sluice/bench/stats"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 const (

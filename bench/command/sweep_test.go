@@ -13,7 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 var conclusion = regexp.MustCompile(`Result: (no difference beyond noise|.* run: sluice tune .*=\w+)$`)

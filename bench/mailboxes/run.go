@@ -10,7 +10,7 @@ import (
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 const runTimeout = time.Minute

@@ -20,7 +20,7 @@ import (
 	"sluice/bench/internal/scenario"
 	"sluice/bench/stats"
 	"sluice/runtime/settings"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
-	"sluice/server/web/pipeline"
+	"sluice/server/diagnosis/pipeline"
 )
 
 func TestMain(m *testing.M) {

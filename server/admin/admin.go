@@ -15,10 +15,10 @@ import (
 
 	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/internal/browser"
 	"sluice/server/internal/caller"
 	"sluice/server/internal/privilege/hide"
-	"sluice/server/web/pipeline"
 )
 
 // Path is where the settings are.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/internal/adminsocket"
-	"sluice/server/web/pipeline"
 )
 
 // processID is random, and constant for the life of the process.

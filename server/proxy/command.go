@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/address"
-	"sluice/server/forward/subprogram"
+	"sluice/server/internal/subprogram"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/logging"
 )

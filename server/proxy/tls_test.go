@@ -23,7 +23,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/ports"
-	"sluice/server/forward/subprogram"
+	"sluice/server/internal/subprogram"
 	"sluice/server/internal/tlsconfig"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/internal/serving"
-	"sluice/server/web/pipeline"
 	"sluice/tracing/metrics"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit/need"
-	"sluice/server/web/pipeline"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/tracing/metrics"
 )
 

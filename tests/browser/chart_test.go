@@ -4,7 +4,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"sluice/server/web/pipeline"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/tracing/metrics"
 )
 

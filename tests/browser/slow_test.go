@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/server/web/pipeline"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )

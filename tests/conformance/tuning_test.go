@@ -15,7 +15,7 @@ import (
 	"sluice/bench/process"
 	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 // tuned changes settings of a member through the verb, and returns the settings named.

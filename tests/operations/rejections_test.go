@@ -30,8 +30,8 @@ import (
 	"sluice/internal/testkit/pki"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/rpc/lockpb"
-	"sluice/server/web/pipeline"
 )
 
 // clusterStatus returns the JSON of sluice status, whatever its exit status.

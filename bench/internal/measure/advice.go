@@ -9,7 +9,7 @@ import (
 	"sluice/bench/internal/page"
 	"sluice/bench/internal/term"
 	"sluice/internal/text"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 // connectTuner creates the client for advice and settings.

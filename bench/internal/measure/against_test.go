@@ -11,7 +11,7 @@ import (
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/term"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 func TestComparingDifferentLoadsWarns(t *testing.T) {

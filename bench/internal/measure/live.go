@@ -12,7 +12,7 @@ import (
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/term"
 	"sluice/runtime/settings"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 const (

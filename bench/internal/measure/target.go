@@ -12,7 +12,7 @@ import (
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 // exitGrace is how long after a failed request a member's exit is still reported as its cause.

@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice/server/web/pipeline"
+	"sluice/server/diagnosis/pipeline"
 )
 
 // requestsKept is the number of slow requests whose evidence a trial keeps.

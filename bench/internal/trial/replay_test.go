@@ -9,7 +9,7 @@ import (
 
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/trials"
-	"sluice/server/web/pipeline"
+	"sluice/server/diagnosis/pipeline"
 )
 
 // With -v, it prints the answers that are not right.

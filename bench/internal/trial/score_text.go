@@ -9,7 +9,7 @@ import (
 	"sluice/internal/cause"
 	"sluice/internal/condition"
 	"sluice/internal/testkit/trials"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 // The advice and the status are read as a person reads them, which also works for older versions.

@@ -14,7 +14,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit/trials"
 	"sluice/internal/text"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 )
 
 const (

@@ -61,7 +61,7 @@ env:
   {{- include "sluice.credentials" . | indent 2 }}
 {{- end }}
 
-{{/* A container for a task of server/internal/cli/charthook. The arguments are the context and the task. */}}
+{{/* A container for a task of server/cli/charthook. The arguments are the context and the task. */}}
 {{- define "sluice.task" }}
 {{- $top := first . }}
 {{- $name := include "sluice.name" $top -}}

@@ -9,7 +9,7 @@ import (
 	"sluice/internal/testkit/jsonkeys"
 	"sluice/internal/testkit/need"
 	"sluice/runtime/longtest"
-	"sluice/server/web/pipeline"
+	"sluice/server/diagnosis/pipeline"
 )
 
 func TestJSONKeepsTheKeysOfTheLatestRelease(t *testing.T) {

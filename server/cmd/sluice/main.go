@@ -3,7 +3,7 @@ package main
 
 import (
 	"sluice/bench/command"
-	"sluice/server/internal/cli"
+	"sluice/server/cli"
 )
 
 //go:generate go test -run TestCommandReferenceIsCurrent -rewrite

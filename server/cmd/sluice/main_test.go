@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/internal/cli"
+	"sluice/server/cli"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update docs/commands.md")

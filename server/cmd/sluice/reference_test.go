@@ -10,8 +10,8 @@ import (
 
 	"sluice/internal/help"
 	"sluice/runtime/offline/archive/replay"
-	"sluice/server/internal/cli/archive"
-	"sluice/server/internal/cli/manual"
+	"sluice/server/cli/archive"
+	"sluice/server/cli/manual"
 )
 
 const introduction = `# Commands

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/internal/cli"
+	"sluice/server/cli"
 )
 
 // script is a command line and what it does.

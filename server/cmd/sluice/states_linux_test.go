@@ -21,7 +21,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/runtime/offline/dbcheck"
-	"sluice/server/tune"
+	"sluice/server/cli/tune"
 	"sluice/stages/wire"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/server/config"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/daemon/lockout"
-	"sluice/server/internal/findings"
 )
 
 // reportConditions connects the daemon's own checks to the member's conditions.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sluice/runtime"
-	"sluice/server/internal/findings"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/serving"
 	"sluice/tracing/metrics"
 )

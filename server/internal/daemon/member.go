@@ -9,9 +9,9 @@ import (
 
 	"sluice/internal/text"
 	"sluice/runtime"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/internal/serving"
 	"sluice/server/web"
-	"sluice/server/web/pipeline"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/internal/caller"
-	"sluice/server/web/pipeline"
 )
 
 // noLoginHeader tells the page why a login cannot work at its address. It shows that text instead of the form.

@@ -11,8 +11,8 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/runtime/settings"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/daemon/selfcheck"
-	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/stages/replicate/peer"
 )

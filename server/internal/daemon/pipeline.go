@@ -13,8 +13,8 @@ import (
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/internal/redact"
-	"sluice/server/web/pipeline"
 	"sluice/stages/replicate/peer"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/runtime"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/daemon/crashes"
-	"sluice/server/internal/findings"
 )
 
 func (d *Daemon) recordStart() {

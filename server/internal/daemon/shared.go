@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/findings"
+	"sluice/server/diagnosis/findings"
 )
 
 // sharedSettings returns a checksum of each setting that must be the same on all members, unless it has no effect

@@ -7,7 +7,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/config"
-	"sluice/server/internal/findings"
+	"sluice/server/diagnosis/findings"
 )
 
 // checksums returns the shared settings of a member that has these flags.

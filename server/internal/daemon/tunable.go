@@ -11,8 +11,8 @@ import (
 	"sluice/runtime/shares"
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/diagnosis/pipeline"
 	"sluice/server/internal/daemon/savedsettings"
-	"sluice/server/web/pipeline"
 )
 
 // tuned returns the start-up values that are applied through the settings registry.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sluice/internal/datadir"
-	"sluice/server/internal/findings"
+	"sluice/server/diagnosis/findings"
 )
 
 type record struct {

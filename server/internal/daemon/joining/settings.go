@@ -12,8 +12,8 @@ import (
 	"sluice/internal/keyfile"
 	"sluice/runtime"
 	"sluice/runtime/offline/archive/replay"
+	"sluice/server/cli/restore"
 	"sluice/server/config"
-	"sluice/server/internal/cli/restore"
 	"sluice/server/internal/redact"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice/internal/meter"
-	"sluice/server/internal/findings"
+	"sluice/server/diagnosis/findings"
 )
 
 var (

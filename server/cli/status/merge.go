@@ -1,0 +1,151 @@
+package status
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/internal/condition"
+	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/pipeline"
+	"sluice/server/internal/adminclient"
+	"sluice/server/internal/redact"
+)
+
+// merge returns the view of the first endpoint that has one, with findings about the others.
+func merge(responses []response) *pipeline.Cluster {
+	i := slices.IndexFunc(responses, func(r response) bool { return r.err == nil })
+	if i < 0 {
+		var failures []string
+		var list []condition.Condition
+		for _, r := range responses {
+			list = append(list, r.joining()...)
+			if r.joining() == nil {
+				failures = append(failures, r.failure())
+			}
+		}
+		list = append(list, condition.If(len(failures) > 0, condition.Unreachable.Bad(
+			"No member has reported the cluster's status: %s", strings.Join(failures, "; ")))...)
+		return &pipeline.Cluster{At: time.Now(), Members: []pipeline.Member{}, Findings: findings.From(list)}
+	}
+	first := responses[i]
+	c := first.report.Cluster
+	var list []condition.Condition
+	for _, f := range c.Findings {
+		list = append(list, condition.Condition(f))
+	}
+	for _, r := range slices.Delete(responses, i, i+1) {
+		found := r.judge(first)
+		list = append(list, found...)
+		if r.err == nil && (len(found) == 0 || found[0].Kind != condition.OtherCluster) {
+			list = r.addOwn(list, c)
+		}
+	}
+	condition.Sort(list)
+	c.Findings = findings.From(list)
+	if len(list) > 0 {
+		c.Summary = ""
+	}
+	return c
+}
+
+func (r response) failure() string { return redact.Text(strings.ReplaceAll(r.err.Error(), "\n", "; ")) }
+
+// joining returns the explanation of a member that has no data yet.
+func (r response) joining() []condition.Condition {
+	if e, ok := errors.AsType[adminclient.JoiningError](r.err); ok {
+		return []condition.Condition{*e.Condition}
+	}
+	return nil
+}
+
+// judge compares an endpoint with the one whose view is shown.
+func (r response) judge(first response) []condition.Condition {
+	const split = "Clients that use both write to separate stores."
+	switch {
+	case r.joining() != nil:
+		return r.joining()
+	case r.proxy && r.cluster == "":
+		return nil
+	case r.err != nil && r.cluster == "":
+		listed := slices.ContainsFunc(first.report.Cluster.Members, func(m pipeline.Member) bool {
+			return strings.HasSuffix(m.ClientURL, "://"+r.host)
+		})
+		return condition.If(!listed || !errors.Is(r.err, adminclient.ErrUnsupported), // else etcd without its gateway
+			condition.Endpoint.Bad("The endpoint %s fails: %s", r.endpoint, r.failure()))
+	case r.cluster != first.cluster:
+		return condition.If(true, condition.OtherCluster.Bad("%s belongs to the cluster %s, but %s to %s. %s",
+			r.endpoint, r.cluster, first.endpoint, first.cluster, split))
+	case r.separateFrom(first) || first.separateFrom(r):
+		return condition.If(true, condition.OtherCluster.Bad("%s and %s have the same cluster ID, but belong to "+
+			"separate clusters: one is a restored copy, or each was first started alone. %s", r.endpoint, first.endpoint, split))
+	}
+	return condition.If(r.err == nil && r.report.Cluster.Leader == "" && first.report.Cluster.Leader != "",
+		condition.Endpoint.Bad("The endpoint %s knows no leader.", r.endpoint).See("there-is-no-leader"))
+}
+
+// separateFrom reports whether r's cluster lacks the other's member, or has another process for one of its member IDs.
+func (r response) separateFrom(other response) bool {
+	if r.report == nil {
+		return false
+	}
+	if c := r.report.Cluster; c.Leader != "" && memberOf(c, other.self) == nil { // without a leader, its list may be old
+		return true
+	}
+	if other.report == nil {
+		return false
+	}
+	for id, a := range r.report.Tuning {
+		if b := other.report.Tuning[id]; a != nil && b != nil && a.Instance != b.Instance {
+			return true
+		}
+	}
+	return false
+}
+
+// addOwn replaces what the shown cluster has heard from r's member with that member's own list. It is there even if
+// the peers cannot reach the member, and it may name keys.
+func (r response) addOwn(list []condition.Condition, shown *pipeline.Cluster) []condition.Condition {
+	same := func(f pipeline.Finding) func(condition.Condition) bool {
+		return func(c condition.Condition) bool {
+			return c.Kind == f.Kind && strings.TrimSuffix(c.Text, " "+findings.DiskRisk) == f.Text
+		}
+	}
+	own := conditionsOf(r.report.Cluster, r.self)
+	if own == nil { // an older member
+		return list
+	}
+	for _, f := range conditionsOf(shown, r.self) {
+		if f.Member == r.self {
+			list = slices.DeleteFunc(list, same(f))
+		}
+	}
+	for _, f := range own {
+		if slices.ContainsFunc(list, same(f)) {
+			continue
+		}
+		if slices.ContainsFunc(shown.Findings, func(s pipeline.Finding) bool { // only the cluster's view shows the risk
+			return s.Member == f.Member && s.Kind == f.Kind && s.Runbook == f.Runbook &&
+				strings.HasSuffix(s.Text, findings.DiskRisk)
+		}) {
+			f.Text += " " + findings.DiskRisk
+		}
+		list = append(list, condition.Condition(f))
+	}
+	return list
+}
+
+func memberOf(c *pipeline.Cluster, id string) *pipeline.Member {
+	if i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == id }); i >= 0 {
+		return &c.Members[i]
+	}
+	return nil
+}
+
+func conditionsOf(c *pipeline.Cluster, id string) []pipeline.Finding {
+	if m := memberOf(c, id); m != nil && m.Figures != nil {
+		return m.Figures.Conditions
+	}
+	return nil
+}

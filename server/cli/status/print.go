@@ -1,0 +1,267 @@
+package status
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+	"unicode/utf16"
+
+	"sluice/internal/calls"
+	"sluice/internal/clientapi"
+	"sluice/internal/condition"
+	"sluice/internal/text"
+	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/pipeline"
+)
+
+// jsonText encodes c. It also escapes the control characters above ASCII, which encoding/json leaves as they are.
+func jsonText(c *pipeline.Cluster, indent bool) (string, error) {
+	var plain, out strings.Builder
+	encoder := json.NewEncoder(&plain)
+	if indent {
+		encoder.SetIndent("", "  ")
+	}
+	if err := encoder.Encode(c); err != nil {
+		return "", err
+	}
+	for _, r := range plain.String() {
+		if r == '\n' || unicode.IsPrint(r) {
+			out.WriteRune(r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&out, `\u%04x`, unit)
+		}
+	}
+	return out.String(), nil
+}
+
+// clusterText prints the findings last, so that they stay on the screen.
+func clusterText(c *pipeline.Cluster) string {
+	var sections []string
+	if len(c.Members) > 0 {
+		members := slices.SortedFunc(slices.Values(c.Members), func(a, b pipeline.Member) int {
+			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+		})
+		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
+		for _, section := range []string{latencyTable(members), quotaTable(c), tracesText(members, c.Findings)} {
+			if section != "" {
+				sections = append(sections, section)
+			}
+		}
+	}
+	return strings.Join(append(sections, findingsText(c)), "\n")
+}
+
+func heading(c *pipeline.Cluster) string {
+	seenBy := c.Self
+	if i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == c.Self }); i >= 0 {
+		seenBy = name(c.Members[i])
+	}
+	text := paragraph("", "", fmt.Sprintf("Cluster %s, term %d, as %s sees it at %s",
+		c.ID, c.Term, seenBy, c.At.Local().Format(time.TimeOnly)))
+	if h := c.Health; h != nil {
+		tolerated := strconv.Itoa(max(h.FailuresTolerated, 0))
+		if h.Unknown > 0 && h.FailuresTolerated > 0 {
+			tolerated = "up to " + tolerated
+		}
+		text += fmt.Sprintf("Live voters: %d of %d. Further failures tolerated: %s.\n", h.Live, h.Voters, tolerated)
+	}
+	return text
+}
+
+func memberTable(c *pipeline.Cluster, members []pipeline.Member) string {
+	rows := [][]string{{"MEMBER", "ID", "ROLE", "STATE", "VERSION", "APPLIED", "UPTIME"}}
+	for _, m := range members {
+		version, applied, uptime := m.Version, "", ""
+		if f := m.Figures; f != nil {
+			version = cmp.Or(version, pipeline.VersionPrefix+f.Version)
+			if m.Reach == pipeline.Live {
+				applied = strconv.FormatUint(f.Raft.Applied, 10)
+				uptime = calls.Duration(max(math.Floor(f.Up), 1))
+			}
+		}
+		rows = append(rows, []string{name(m), m.ID, role(c, m), state(m), version, applied, uptime})
+	}
+	return table(rows)
+}
+
+func role(c *pipeline.Cluster, m pipeline.Member) string {
+	switch {
+	case m.ID == c.Leader:
+		return "leader"
+	case m.Health != nil:
+		return m.Health.Role
+	}
+	return ""
+}
+
+func state(m pipeline.Member) string {
+	switch h := m.Health; {
+	case h == nil:
+		return string(m.Reach)
+	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == pipeline.Late || m.Reach == pipeline.Silent):
+		return "not responding"
+	case (h.State == "healthy" || h.State == "behind") &&
+		m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Refusing != "":
+		return m.Figures.Features.Refusing
+	case h.Defragmenting:
+		return "defragmenting"
+	default:
+		return h.State
+	}
+}
+
+func databaseTable(members []pipeline.Member) string {
+	rows := [][]string{{"MEMBER", "DATABASE", "IN USE", "QUOTA", "OF QUOTA", "FULL IN", "COMPACTION"}}
+	for _, m := range members {
+		if m.Figures == nil || m.Reach != pipeline.Live {
+			continue
+		}
+		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &pipeline.Capacity{})
+		if store.Quota > 0 {
+			quota, share = findings.Bytes(store.Quota), findings.Percent(float64(store.Size)/float64(store.Quota))
+		}
+		rows = append(rows, []string{
+			name(m), findings.Bytes(store.Size), findings.Bytes(store.InUse), quota, share,
+			capacity.TimeLeft(), string(capacity.Compaction),
+		})
+	}
+	return table(rows)
+}
+
+// latencyTable shows the slowest kind of write and the WAL's syncs over the last ten seconds. It is empty without any.
+func latencyTable(members []pipeline.Member) string {
+	rows, measured := [][]string{{"MEMBER", "WRITE P99", "SYNC MEAN", "SYNC P99"}}, false
+	for _, m := range members {
+		if m.Figures == nil || m.Reach != pipeline.Live {
+			continue
+		}
+		var write float64
+		var sync pipeline.Spread
+		mean := ""
+		for _, r := range m.Figures.Requests {
+			if clientapi.IsWrite(r.Method) {
+				write = max(write, r.Took.P99)
+			}
+		}
+		for _, s := range m.Figures.Stages {
+			if s.Name == "persist" && s.Fsync != nil {
+				sync = *s.Fsync
+			}
+			if s.Name == "persist" && s.FsyncMean > 0 {
+				mean = fmt.Sprintf("%.1f ms", s.FsyncMean/1000)
+			}
+		}
+		measured = measured || write > 0 || sync.Count > 0
+		rows = append(rows, []string{name(m), estimate(write), cmp.Or(mean, estimate(sync.P50)), estimate(sync.P99)})
+	}
+	if !measured {
+		return ""
+	}
+	return table(rows)
+}
+
+// estimate formats a percentile, which is accurate only to a factor of two.
+func estimate(micros float64) string {
+	if micros == 0 {
+		return ""
+	}
+	unit := math.Pow10(int(math.Log10(micros)) - 1) // keeps two digits
+	return "~" + text.Amount(math.Round(micros/unit)*unit/1000, "ms")
+}
+
+// quotaTable lists the prefix quotas of the responding member. It is empty without any.
+func quotaTable(c *pipeline.Cluster) string {
+	i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == c.Self && m.Figures != nil })
+	if i < 0 || c.Members[i].Figures.Features == nil || len(c.Members[i].Figures.Features.Quotas) == 0 {
+		return ""
+	}
+	rows := [][]string{{"RULE", "PREFIX", "KEYS", "SIZE", "WHEN FULL"}}
+	for _, q := range c.Members[i].Figures.Features.Quotas {
+		keys, size, effect := strconv.FormatInt(q.Keys, 10), findings.Bytes(q.Bytes), "rejects"
+		if q.KeysMax > 0 {
+			keys += " of " + strconv.FormatInt(q.KeysMax, 10)
+		}
+		if q.BytesMax > 0 {
+			size += " of " + findings.Bytes(q.BytesMax)
+		}
+		if q.WarnOnly {
+			effect = "warns"
+		}
+		rows = append(rows, []string{strconv.Itoa(q.Rule), q.Prefix, keys, size, effect})
+	}
+	return table(rows)
+}
+
+// tracesText says what share of its traces each member has exported, unless a finding does. Their numbers can differ,
+// because the member reads its counters for each.
+func tracesText(members []pipeline.Member, found []pipeline.Finding) (out string) {
+	for _, m := range members {
+		if m.Figures == nil || m.Figures.Features == nil {
+			continue
+		}
+		// Without one of these faults, a finding about telemetry is about the lost traces.
+		features := m.Figures.Features
+		reported := !features.ExportFailing && !features.LogDropping && slices.ContainsFunc(found,
+			func(f pipeline.Finding) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
+		if !reported && features.Traces != "" {
+			out += paragraph("", "  ", name(m)+" "+features.Traces)
+		}
+	}
+	return out
+}
+
+func findingsText(c *pipeline.Cluster) string {
+	labels := map[condition.Level]string{condition.Info: "NOTICE: ", condition.Warn: "WARNING: "}
+	var blocks []string
+	for _, f := range slices.Concat(c.Notices, c.Findings) {
+		out := paragraph(cmp.Or(labels[f.Level], "PROBLEM: "), "  ", f.Text)
+		if f.Runbook != "" {
+			out += paragraph("  See ", "  ", f.Runbook)
+		}
+		for _, command := range f.Commands { // never wrapped
+			out += "    " + text.Printable(command) + "\n"
+		}
+		blocks = append(blocks, out)
+	}
+	if len(c.Findings) == 0 {
+		blocks = append(blocks, paragraph("OK: ", "  ", c.Summary))
+	}
+	if len(c.Findings) > 0 && c.Calls.Notable() { // otherwise the summary has it
+		blocks = append(blocks, paragraph("", "  ", c.Calls.Text))
+	}
+	out := strings.Join(blocks, "\n")
+	if c.Advice != nil && !advice.AllClear(*c.Advice) && c.Advice.Headline != "" {
+		out += paragraph("Advice: ", "  ", c.Advice.Headline)
+	}
+	return out
+}
+
+func name(m pipeline.Member) string { return cmp.Or(m.Name, m.ID) }
+
+func paragraph(first, indent, words string) string {
+	return text.Wrap(first, indent, text.Printable(words))
+}
+
+// table aligns the cells of rows. An empty cell is shown as a dash.
+func table(rows [][]string) string {
+	var out strings.Builder
+	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
+	for _, row := range rows {
+		for i, cell := range row {
+			row[i] = text.Printable(cmp.Or(cell, "-"))
+		}
+		_, _ = fmt.Fprintln(w, strings.Join(row, "\t")) // a strings.Builder does not fail
+	}
+	_ = w.Flush()
+	return out.String()
+}

@@ -1,0 +1,30 @@
+package status
+
+import (
+	"strings"
+	"testing"
+
+	"sluice/internal/condition"
+	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/pipeline"
+)
+
+func TestEachMembersShareOfTracesIsPrintedOnce(t *testing.T) {
+	const share = "exported 3 of 4 traces (75 %) in the last minute."
+	for finding, features := range map[string]findings.Features{
+		share: {},
+		"exported 3 of 5 traces (60 %) in the last minute.":      {}, // the counters were read again for the finding
+		"drops log lines, because an output is blocked or full.": {LogDropping: true},
+		"cannot export its traces. Its log has the reason.":      {ExportFailing: true},
+	} {
+		features.Traces = share
+		f := &pipeline.Figures{Features: &features}
+		out := clusterText(&pipeline.Cluster{
+			Members:  []pipeline.Member{{ID: "1", Name: "m1", Figures: f}, {ID: "2", Name: "m2", Figures: f}},
+			Findings: findings.From(condition.About("1", "m1", condition.Telemetry.Warn("{member} %s", finding))),
+		})
+		if strings.Count(out, "m1 exported") != 1 || strings.Count(out, "m2 exported") != 1 {
+			t.Errorf("want one sentence for each member:\n%s", out)
+		}
+	}
+}

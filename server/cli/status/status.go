@@ -1,0 +1,151 @@
+// Package status is the command sluice status. It prints the findings and members of /pipeline in a terminal.
+package status
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"golang.org/x/term"
+
+	"sluice/internal/help"
+	"sluice/internal/sleep"
+	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/pipeline"
+	"sluice/server/internal/adminclient"
+	"sluice/server/internal/redact"
+)
+
+// Verb and Summary name and describe the command.
+const (
+	Verb    = "status"
+	Summary = "Show a running cluster's members, and what needs attention."
+)
+
+const (
+	exitAttention = 1
+	exitUsage     = 2
+
+	refreshEvery = 2 * time.Second
+	clearScreen  = "\x1b[H\x1b[2J"
+)
+
+var helpPage = help.Page{
+	Text: `Usage: sluice status [flags]
+
+Shows what needs attention in a cluster, and each member's state and database, as one member sees
+them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if nothing
+needs attention, 1 if something does, and 2 for a usage error. Notices and most differences in
+settings are shown, but leave the status at 0.
+
+  sluice status --data-dir /var/lib/etcd
+  sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch`,
+	Flags: []help.Flag{
+		{Name: "watch", Help: "refresh every two seconds until interrupted; -o json prints a line each time"},
+	},
+}
+
+type options struct {
+	adminclient.Flags
+	watch bool
+}
+
+// Run runs the command and returns its exit status. args are those after the verb.
+func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
+	stderr = redact.Writer(stderr) // errors quote endpoints
+	o, err := parse(args, environ)
+	if errors.Is(err, flag.ErrHelp) {
+		adminclient.WriteHelp(stdout, helpPage, err)
+		return 0
+	}
+	var from *source
+	if err == nil {
+		from, err = o.connect(stderr)
+	}
+	if err != nil {
+		_, _ = fmt.Fprintf(stderr, "%v; see sluice status --help\n", err)
+		return exitUsage
+	}
+	defer from.close()
+	if o.watch {
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+		defer stop()
+	}
+	healthy, err := o.show(ctx, from, stdout)
+	if err != nil {
+		_, _ = fmt.Fprintln(stderr, err)
+	}
+	if err != nil || !healthy {
+		return exitAttention
+	}
+	return 0
+}
+
+func parse(args, environ []string) (o options, err error) {
+	fs := flag.NewFlagSet(Verb, flag.ContinueOnError)
+	fs.BoolVar(&o.watch, "watch", false, "")
+	rest, err := o.Parse(fs, args, environ)
+	if err == nil && len(rest) > 0 {
+		err = fmt.Errorf("unexpected argument %q", rest[0])
+	}
+	return o, err
+}
+
+func (o *options) connect(prompt io.Writer) (*source, error) {
+	target, err := o.Target(prompt)
+	if err != nil {
+		return nil, err
+	}
+	return newSource(target, o.Timeout)
+}
+
+func liveFeatures(c *pipeline.Cluster) (features []findings.Features) {
+	for _, m := range c.Members {
+		if m.Reach == pipeline.Live && m.Figures != nil && m.Figures.Features != nil {
+			features = append(features, *m.Figures.Features)
+		}
+	}
+	return features
+}
+
+// show prints the status once, or with --watch until ctx ends. healthy describes the last one printed.
+func (o *options) show(ctx context.Context, from *source, out io.Writer) (healthy bool, err error) {
+	for {
+		cluster := from.fetch(ctx)
+		if o.watch && ctx.Err() != nil {
+			return healthy, nil
+		}
+		healthy = !findings.NeedsAttention(cluster.Findings, liveFeatures(cluster))
+		if err := o.print(out, cluster); err != nil || !o.watch {
+			return healthy, err
+		}
+		if !sleep.For(ctx, refreshEvery) {
+			return healthy, nil
+		}
+	}
+}
+
+func (o *options) print(out io.Writer, c *pipeline.Cluster) (err error) {
+	var text string
+	switch file, isFile := out.(*os.File); {
+	case o.Output == "json":
+		if text, err = jsonText(c, !o.watch); err != nil {
+			return err
+		}
+	case !o.watch:
+		text = clusterText(c)
+	case isFile && term.IsTerminal(int(file.Fd())):
+		text = clearScreen + clusterText(c)
+	default:
+		text = clusterText(c) + "\n"
+	}
+	_, err = io.WriteString(out, text)
+	return err
+}

@@ -1,0 +1,142 @@
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"unicode"
+
+	"sluice/internal/testkit/slow"
+	"sluice/server/admin"
+	"sluice/server/diagnosis/pipeline"
+)
+
+func serve(t *testing.T, handler http.HandlerFunc) string {
+	t.Helper()
+	s := httptest.NewServer(handler)
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+// member serves the clusters that next returns.
+func member(t *testing.T, next func() *pipeline.Cluster) string {
+	t.Helper()
+	return reporter(t, func() admin.Cluster { return admin.Cluster{Report: pipeline.Report{Cluster: next()}} })
+}
+
+func reporter(t *testing.T, next func() admin.Cluster) string {
+	t.Helper()
+	return serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		report := next()
+		if report.Cluster != nil {
+			c := *report.Cluster
+			c.Findings, c.Summary = c.Assess()
+			report.Cluster = &c
+		}
+		if err := json.NewEncoder(w).Encode(report); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func single(name string) *pipeline.Cluster {
+	return &pipeline.Cluster{Self: "1", Leader: "1", Members: []pipeline.Member{
+		{ID: "1", Name: name, Reach: pipeline.Live, Figures: &pipeline.Figures{}},
+	}}
+}
+
+func run(ctx context.Context, args ...string) (code int, output string) {
+	var out strings.Builder
+	return Run(ctx, args, nil, &out, &out), out.String()
+}
+
+func TestNamesCannotControlTheTerminal(t *testing.T) {
+	const name = "a\x1b[2J\u009b\n\t\u202e\U000e0001b"
+	url := member(t, func() *pipeline.Cluster {
+		c := single(name)
+		c.Members[0].ClientURL, c.Members[0].Version = name, name
+		c.Members[0].Figures.AlarmMembers = []pipeline.Alarm{{Type: "NOSPACE", Member: "1"}}
+		return c
+	})
+	for _, form := range []string{"table", "json"} {
+		code, out := run(t.Context(), "--endpoint", url, "-o", form)
+		if code != 1 || strings.ContainsFunc(out, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
+			t.Errorf("%s: exit status %d: %q", form, code, out)
+		}
+		var c pipeline.Cluster
+		if form == "json" && (json.Unmarshal([]byte(out), &c) != nil || c.Members[0].Name != name) {
+			t.Errorf("the name is not preserved: %s", out)
+		}
+	}
+}
+
+func TestAnEndpointThatHangsIsAFindingAndEtcdIsNot(t *testing.T) {
+	slow.Test(t)
+	hanging := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	etcd := serve(t, http.NotFound)
+	good := member(t, func() *pipeline.Cluster {
+		c := single("m1")
+		c.Members = append(c.Members, pipeline.Member{ID: "2", Reach: pipeline.Foreign, ClientURL: etcd})
+		return c
+	})
+	code, out := run(t.Context(), "--timeout", "1m", "--endpoint", etcd+","+good)
+	if code != 0 || !strings.HasSuffix(out, "OK: The cluster is idle.\n") {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+	hanging = strings.Replace(hanging, "//", "//root:secret@", 1)
+	code, out = run(t.Context(), "--timeout", "2s", "-o", "json", "--endpoint", hanging+","+good)
+	if code != 1 || !strings.Contains(out, `"kind": "endpoint"`) || strings.Contains(out, "secret") {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+	code, out = run(t.Context(), "--timeout", "50ms", "-o", "json", "--endpoint", hanging)
+	if code != 1 || !strings.Contains(out, `"kind": "unreachable"`) || strings.Contains(out, "secret") {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+}
+
+func TestUsageErrorsAreNotFindings(t *testing.T) {
+	for _, args := range []string{"--nothing", "now", "-o yaml", "--endpoint ftp://x"} {
+		if code, out := run(t.Context(), strings.Fields(args)...); code != 2 || !strings.Contains(out, "--help") {
+			t.Errorf("%s: exit status %d: %s", args, code, out)
+		}
+	}
+}
+
+// lines collects writes, and cancels a context after the last one.
+type lines struct {
+	written []string
+	count   int
+	cancel  context.CancelFunc
+}
+
+func (l *lines) Write(p []byte) (int, error) {
+	l.written = append(l.written, string(p))
+	if len(l.written) == l.count {
+		l.cancel()
+	}
+	return len(p), nil
+}
+
+func TestWatchOutlastsAFailure(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	var requests atomic.Int32
+	url := member(t, func() *pipeline.Cluster {
+		if requests.Add(1) == 1 {
+			return nil
+		}
+		return single("m1")
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	out := &lines{count: 2, cancel: cancel}
+	code := Run(ctx, []string{"--watch", "-o", "json", "--endpoint", url}, nil, out, out)
+	if code != 0 || len(out.written) != 2 || strings.Count(out.written[0], "\n") != 1 ||
+		!strings.Contains(out.written[0], "No member") || !strings.Contains(out.written[1], `"findings":[]`) {
+		t.Errorf("exit status %d: %q", code, out.written)
+	}
+}

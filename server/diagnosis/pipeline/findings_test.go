@@ -1,0 +1,53 @@
+package pipeline
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice/internal/testkit/wait"
+	"sluice/runtime/bubble"
+	"sluice/server/diagnosis/advice"
+)
+
+func TestGrowthIsForecastWithoutAnOpenPage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		began := time.Now()
+		p := fake(func(c *Config) {
+			c.State = func(int, int) State {
+				size := int64(time.Since(began)/time.Second) << 20
+				return State{Store: Store{Size: size, InUse: size, Quota: 1200 << 20}}
+			}
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		go p.Run(ctx)
+		wait.Advance(5 * time.Minute)
+		if c := p.Cluster(ctx); len(c.Findings) > 0 || c.Members[0].Figures.Capacity.FullIn != 900 {
+			t.Errorf("at a quarter of the quota: %+v, %+v", c.Findings, c.Members[0].Figures.Capacity)
+		}
+		wait.Advance(5 * time.Minute)
+		c := p.Cluster(ctx)
+		if len(c.Findings) != 1 || !strings.Contains(c.Findings[0].Text, "60 MiB a minute, which leaves 10 min") ||
+			c.Advice.Bottleneck != advice.Capacity {
+			t.Errorf("at half of the quota: %+v, %+v", c.Findings, c.Advice)
+		}
+	})
+}
+
+func TestDisconnectedMemberIsNotTakenForEtcd(t *testing.T) {
+	p := fake(func(c *Config) {
+		c.Members = func() []Known {
+			return []Known{{ID: 1}, {ID: 2, Version: "etcd-3.7.3"}, {ID: 3, Failure: "connection refused"}}
+		}
+		c.Ask = func(context.Context, uint64) ([]byte, error) { return nil, ErrForeign }
+	})
+	c := p.Cluster(t.Context())
+	if etcd, down := c.Members[1], c.Members[2]; etcd.Reach != Foreign || down.Reach != Silent ||
+		down.Why != "connection refused" || len(c.Findings) != 1 {
+		t.Errorf("%+v", c)
+	}
+}

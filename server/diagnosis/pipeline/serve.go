@@ -1,0 +1,134 @@
+package pipeline
+
+import (
+	"crypto/sha256"
+	"embed"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"sluice/internal/httpmethod"
+	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/runbooks"
+	"sluice/server/internal/browser"
+)
+
+// The paths that Handler serves.
+const (
+	PagePath     = "/pipeline"
+	JSONPath     = "/pipeline.json"
+	RunbooksPath = "/pipeline/runbooks"
+)
+
+var (
+	//go:embed page/page.html
+	pageHTML string
+	//go:embed page/page.css
+	pageCSS string
+	//go:embed page/*.js
+	scripts embed.FS
+)
+
+// page is the page in one piece, with the policy that lets nothing but this piece run.
+type page struct {
+	text   []byte
+	policy string
+}
+
+// newPage puts style and script into the page. Both are named by their hashes: what is not of this program is neither
+// run nor loaded, from wherever it comes.
+func newPage() page {
+	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g, QUOTA_WARN = %g;\n",
+		findings.SlowAbove.Microseconds(), findings.StuckAbove.Microseconds(), findings.TinyMailbox,
+		findings.FullMailboxShare, findings.QuotaWarn)
+	script := joinScripts("words") + thresholds + joinScripts("levels", "findings", "capacity", "map", "steps", "chart",
+		"table", "lists", "advice", "memory", "health", "usage", "quotas", "views", "page")
+	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
+	text = strings.Replace(text, "/*script*/", script, 1)
+	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +
+		"; script-src " + hash(script) + "; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"}
+}
+
+func joinScripts(names ...string) (joined string) {
+	for _, name := range names {
+		script, err := scripts.ReadFile("page/" + name + ".js")
+		if err != nil {
+			panic(err) // the files are embedded
+		}
+		joined += string(script)
+	}
+	return joined
+}
+
+func hash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+}
+
+// Handler serves the page and its figures. It is to stand outside of what lets foreign pages in (CORS).
+func (p *Pipeline) Handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc(PagePath, p.servePage)
+	mux.HandleFunc(JSONPath, p.serveJSON)
+	mux.HandleFunc(RunbooksPath, runbooks.Serve)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("X-Frame-Options", "DENY")
+		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("Cross-Origin-Opener-Policy", "same-origin")
+		h.Set("Cache-Control", "no-store")
+		if !httpmethod.Only(http.MethodGet, w, r) {
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// servePage needs no token: there are no figures in it.
+func (p *Pipeline) servePage(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Origin") != "" && browser.Foreign(r) { // a link from elsewhere has no Origin
+		refuseForeign(w)
+		return
+	}
+	page := p.page()
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Security-Policy", page.policy)
+	_, _ = w.Write(page.text) // who has left needs no page
+}
+
+func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
+	if browser.Foreign(r) {
+		refuseForeign(w)
+		return
+	}
+	if p.cfg.Allowed != nil {
+		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+		if err := p.cfg.Allowed(r.Context(), token); err != nil {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			http.Error(w, "a token of a user with the root role is required: "+err.Error(), http.StatusUnauthorized)
+			return
+		}
+	}
+	writeJSON(w, p.Cluster(r.Context()))
+}
+
+func refuseForeign(w http.ResponseWriter) {
+	http.Error(w, "cross-origin requests are not allowed", http.StatusForbidden)
+}
+
+func writeJSON(w http.ResponseWriter, v any) {
+	text, err := json.Marshal(v)
+	if err != nil {
+		http.Error(w, "encode the statistics: "+err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(text) // who has left needs no answer
+}
+
+func hex(id uint64) string { return strconv.FormatUint(id, 16) }
