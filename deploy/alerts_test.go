@@ -12,8 +12,8 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/gates"
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/need"
 )
 
 // eachAlert has a quiet and a firing case for every alert.

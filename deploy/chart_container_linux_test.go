@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
 	"sluice/internal/text"
+	"sluice/tests/testkit/need"
 )
 
 type reference struct {

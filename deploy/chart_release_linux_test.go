@@ -11,9 +11,9 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/releases"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 	"testing"
 
 	"sluice/internal/releases"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/wait"
 )
 
 // These commands bring a release in line with its values. For Argo CD, helm is testdata/argo/helm.

@@ -13,9 +13,9 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
 	"sluice/server/config"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 //go:generate env SLUICE_EXTERNAL_TESTS=1 go test -run TestGenerated -rewrite

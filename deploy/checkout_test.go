@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/need"
 )
 
 // run runs a program in dir, with further environment variables, and returns its stdout and stderr.

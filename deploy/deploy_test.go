@@ -17,10 +17,10 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/optional"
-	"sluice/runtime/longtest"
 	"sluice/server/config"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/optional"
 )
 
 var pictures = flag.String("pictures", "", "take the screenshots of the README's cluster into this directory")

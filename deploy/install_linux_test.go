@@ -13,10 +13,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/releases"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
 	"sluice/server/config"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // Installs Sluice from a clone and from a release archive, deletes the source, and follows the README with each.

@@ -13,10 +13,10 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
 	"sluice/server/config"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
 )
 
 func TestManualSaysWhichInstallersStepsAreRun(t *testing.T) {

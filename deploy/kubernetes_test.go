@@ -13,10 +13,10 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/config"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 const namespace = "example"

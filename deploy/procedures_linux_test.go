@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // commandsUnder returns the sh blocks of one section of a page.

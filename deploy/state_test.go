@@ -7,8 +7,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"sluice/internal/testkit"
 	"sluice/server/config"
+	"sluice/tests/testkit"
 )
 
 // A patch or an override file sets "existing" so that a cluster that has lost its volumes never starts empty.

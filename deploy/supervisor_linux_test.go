@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // supervisors stands in for the commands that restart members. Any other use of them ends the shell.

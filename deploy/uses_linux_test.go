@@ -21,8 +21,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // These variables pass paths from followReadme to its child process.

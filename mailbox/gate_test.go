@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func noError(t *testing.T, err error) {

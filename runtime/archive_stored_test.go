@@ -5,9 +5,9 @@ import (
 	"path"
 	"testing"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
 	"sluice/runtime/offline/archive/replay"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/slow"
 )
 
 // The archives in testdata were written by Sluice 0.3.0 (v1) and 0.4.0, and the hashes are those of the clusters that

@@ -13,12 +13,12 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
 	"sluice/runtime/offline/archive/replay"
 	"sluice/runtime/workers/fence"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/slow"
 )
 
 // archiveBeside gives all members whose data directories have one parent the same archive.

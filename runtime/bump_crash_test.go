@@ -14,11 +14,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/slow"
 )
 
 // tearingDisk calls crash before each write to the log, and after each of its records.

@@ -7,9 +7,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 // Cases of tests/CASES.md that take minutes, in virtual time.

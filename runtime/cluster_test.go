@@ -12,16 +12,16 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
-	"sluice/runtime/simnet"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/simnet"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // cluster is whole members over a simulated network, in one bubble.

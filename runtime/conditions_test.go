@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestABriefReaderOfAnIdleMemberHoldsNoView(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 // defaults is a configuration with the daemon's default number of entries between two snapshots.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
-	"sluice/runtime/simnet"
 	"sluice/stages/propose"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/simnet"
+	"sluice/tests/testkit/slow"
 )
 
 const slowSync = 1200 * time.Millisecond // longer than the election timeout

@@ -17,11 +17,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/slow"
 	"sluice/mailbox"
 	"sluice/stages/persist"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 // writer puts growing numbers under one key until it is refused.

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/longtest"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/leases"
@@ -18,6 +17,7 @@ import (
 	"sluice/stages/expire"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 // inFenceCluster runs a test on members that cannot scrub each other, so that only the test lifts a fence.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 func TestFileCheckIgnoresDefragmentationSegmentCutsAndPurges(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/workers/leases"
 	"sluice/stages/expire"
 	"sluice/stages/replicate/peer"
+	"sluice/tests/testkit/slow"
 )
 
 var forwardedLeases = flag.Int64("forwarded-leases", 1200, "number of leases that must survive a change of leader")

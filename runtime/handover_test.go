@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit/wait"
 )
 
 // inLeadersStall runs test once the leader's WAL has been stalled for several election timeouts.

@@ -9,10 +9,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 // rewriteLog replaces the log by one without marks, as etcd writes it.

@@ -16,11 +16,11 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
 	"sluice/stages/persist/snap"
 	"sluice/stages/replicate/peer"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 // death is the end of one member, in the midst of something: from the moment on nothing that it does has an effect.

@@ -12,9 +12,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
+	"sluice/tests/testkit/slow"
 )
 
 // neighbours are the other members, by peer URL. A URL that is not there does not answer.

@@ -15,12 +15,12 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

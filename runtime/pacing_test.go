@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"sluice/internal/pacer"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestPhysicalCompactionBecomesUrgentBeforeItsDeadline(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/longtest"
 	"sluice/stages/replicate/peer"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 	"sluice/tracing/metrics"
 )
 

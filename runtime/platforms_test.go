@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/external"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/longtest"
 )
 
 // listedPackage is a package as go list describes it.

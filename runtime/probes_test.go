@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/slow"
 )
 
 func TestSlowDiskFailsProbesOnlyIfClientsAreBetterOffElsewhere(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"weak"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 func TestReplayedEntriesAreNotRetained(t *testing.T) {

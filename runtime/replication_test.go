@@ -14,14 +14,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // replication is propose and replicate as this package wires them, with a disk and a state machine that take as

@@ -17,11 +17,11 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 // inBubble runs a test under fake time with mailboxes of each size. Time stands still while anything runs, the

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"sluice/mailbox"
-	"sluice/runtime/longtest"
 	"sluice/runtime/workers/leases"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 // sizes are the capacities that every trap is tried with.

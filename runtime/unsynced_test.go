@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
 	"sluice/runtime/settings"
 	"sluice/stages/propose"
+	"sluice/tests/testkit/wait"
 )
 
 // withStalledMember runs test on the leader and on a follower, each with a stalled WAL, for less than an election timeout.

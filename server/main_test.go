@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 const programVariable = "SLUICE_TEST_DAEMON"

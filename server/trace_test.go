@@ -11,8 +11,8 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/grpc"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 // collector is an OTLP server that keeps the names of each trace's spans.

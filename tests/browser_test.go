@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // TestPageInBrowser runs the tests of tests/browser, a module of its own, where there is a browser.

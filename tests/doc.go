@@ -55,7 +55,7 @@
 //
 // # Tests that never fail by chance
 //
-//   - Wait with internal/testkit/wait, whose one limit only a hang reaches. Never assert speed by the wall clock. The
+//   - Wait with tests/testkit/wait, whose one limit only a hang reaches. Never assert speed by the wall clock. The
 //     outage comparison and the tests of slow-request verdicts depend on real time, so they repeat a disturbed run.
 //   - A member's log is asynchronous. Use testkit.AwaitLog for a line, and testkit.WholeLog for its absence. The flag
 //     -slow-log finds tests that read too early.

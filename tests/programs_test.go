@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // .ci/run runs this test first, so that no suite has to build a program while its members run.

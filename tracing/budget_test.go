@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"sluice/internal/calls"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing/internal/budget"
 )
 

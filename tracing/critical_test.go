@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/traces"
+	"sluice/tests/testkit/traces"
 )
 
 // The steps around the slow one take up to three microseconds, which is where Jaeger's rounding matters.

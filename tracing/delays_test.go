@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // passEntry records the stamps of the entry 7 as it passes the stages. Each step takes a millisecond, and the one that

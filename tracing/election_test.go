@@ -7,7 +7,7 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/cause"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // standing is a leader that a member knows from some seconds before the test's end.

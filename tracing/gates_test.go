@@ -10,7 +10,7 @@ import (
 
 	"sluice/internal/gates"
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestWaitBeforeTheStagesIsAStepAndTheVerdict(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestVerdictsOnForwardedRenewals(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"sluice/internal/cause"
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/trials"
 	"sluice/tracing/internal/dump"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // stalled returns a stall with its times in milliseconds.

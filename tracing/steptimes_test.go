@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sluice/internal/steps"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestStepTimesAreThoseOfTheMetric(t *testing.T) {

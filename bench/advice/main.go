@@ -15,7 +15,7 @@
 // as much as a network disk takes; -sync-delay 0 turns that off.
 //
 // After a change to verdicts or advice, run both forms, the trials with new seeds. Package
-// sluice/internal/testkit/trials explains -record.
+// sluice/tests/testkit/trials explains -record.
 //
 //	go run ./bench/advice
 //	go run ./bench/advice -set batch-propose=1 -harmless mailbox-apply=1 -v

@@ -16,8 +16,8 @@ import (
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/saved"
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 const defaultPrefix = "/sluice-bench/"

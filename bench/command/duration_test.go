@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 func TestTimedRunPrintsEachSecondAndEndsWithOneScreen(t *testing.T) {

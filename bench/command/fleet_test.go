@@ -13,8 +13,8 @@ import (
 
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/measure"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 func startFleet(t *testing.T, args ...string) *program {

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // services is an OTLP collector that records the service names and trace IDs that it sees.

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // startLocal runs sluice local until it has printed its suggestions, and returns its members' process IDs.

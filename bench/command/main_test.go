@@ -18,9 +18,9 @@ import (
 	"sluice/bench/internal/developer"
 	"sluice/bench/process"
 	"sluice/internal/ports"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 // patience bounds every wait. It is far above what any step needs.

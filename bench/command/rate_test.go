@@ -6,7 +6,7 @@ import (
 
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/saved"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 func TestPacedAPIServerWorkloadLeavesARunningClusterUnchanged(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // A delay is a lower bound, which a busy machine cannot break.

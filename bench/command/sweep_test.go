@@ -11,9 +11,9 @@ import (
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/saved"
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
 	"sluice/server/cli/tune"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 var conclusion = regexp.MustCompile(`Result: (no difference beyond noise|.* run: sluice tune .*=\w+)$`)

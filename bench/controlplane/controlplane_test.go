@@ -8,8 +8,8 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) {

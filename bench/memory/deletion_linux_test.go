@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // startWithPrefix returns a member under the smallest limit, of which 40 MiB are usable. Its value cache is full, and

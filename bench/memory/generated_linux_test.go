@@ -17,9 +17,9 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 var (

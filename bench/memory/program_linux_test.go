@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // Code that can call a method by name, such as text/template, makes the linker keep all exported methods. That adds a

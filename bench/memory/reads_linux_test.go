@@ -15,7 +15,7 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // slowLink reads its first fastBytes at full speed, and then one small buffer per pause.

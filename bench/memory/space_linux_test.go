@@ -20,10 +20,10 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 func TestS3RestartsAtItsAddressAndRequiresASignature(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/need"
 )
 
 func TestControlledSyncsAreDelayedAcrossRestarts(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 func TestOnlyMissingSourcesAreUnavailable(t *testing.T) {

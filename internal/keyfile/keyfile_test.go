@@ -14,7 +14,7 @@ import (
 	"unicode/utf16"
 
 	"sluice/internal/keyfile"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit/pki"
 )
 
 func file(content string) keyfile.File { return keyfile.File{Name: "f.pem", Data: []byte(content)} }

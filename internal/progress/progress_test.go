@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestOnlyALongStepIsLoggedAndOnlyUntilItEnds(t *testing.T) {

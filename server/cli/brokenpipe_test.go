@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 func TestServersOutliveTheReaderOfTheirLog(t *testing.T) {

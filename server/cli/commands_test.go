@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/need"
 	"sluice/server/logging"
+	"sluice/tests/testkit/need"
 )
 
 func TestWordsInPlaceOfFlags(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 // httpResponse is an HTTP response without its member-specific parts.

@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/slow"
 )
 
 // marker is part of every secret in these tests.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // soleMember starts one-member clusters of either server on the same ports.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/slow"
 )
 
 // specialFiles returns the names of everything in dir that is neither a regular file nor a directory.

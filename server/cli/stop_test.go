@@ -22,9 +22,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	reference "sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // breakOnSignal injects a disk fault at SIGUSR1. "file=device" replaces every descriptor of the file with the device,

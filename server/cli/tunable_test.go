@@ -15,9 +15,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
 	"sluice/server/admin"
+	"sluice/tests/testkit/longtest"
 )
 
 // tune runs sluice tune in the daemon's directory.

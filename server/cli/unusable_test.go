@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
 	"sluice/server/config"
+	"sluice/tests/testkit/slow"
 )
 
 const ignoredMessage = "setting is unusable and ignored"

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // parserInput is one way to configure a member. Its fields are those that bench/oracle/parseconfig reads.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
+	"sluice/tests/testkit/slow"
 )
 
 // inEverySource gives one setting as a flag, a variable and a file key.

@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // start is one way to start a member that ends at once, and how it ends.

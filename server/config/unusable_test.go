@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
+	"sluice/tests/testkit/slow"
 )
 
 // parseGiven parses settings that are given as name=value, as variables or as keys of a file.

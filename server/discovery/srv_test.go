@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // zone is a name server of one process: SRV records by service and domain, addresses by host.

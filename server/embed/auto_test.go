@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 const auto = "--initial-cluster-state=auto"

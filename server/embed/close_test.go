@@ -11,9 +11,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 func TestCloseWaitsForReadsWhoseClientsHaveLeft(t *testing.T) {

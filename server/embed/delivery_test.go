@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/slowlink"
-	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/slowlink"
+	"sluice/tests/testkit/wait"
 )
 
 func TestCloseDeliversResponsesOverASlowLink(t *testing.T) {

@@ -23,9 +23,9 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // stateAtStart is the process-wide state before any member has run.

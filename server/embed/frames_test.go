@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/tinyframes"
 	"sluice/server/embed"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/tinyframes"
 )
 
 func TestRequestsInTinyFramesHoldMemoryInProportion(t *testing.T) {

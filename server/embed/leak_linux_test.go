@@ -18,10 +18,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/embed"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // descriptors returns the open descriptors with their targets.

@@ -21,12 +21,12 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/embed"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // Regenerating the code of a service would silently undo this.

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/embed"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 func TestMemberStopsForARepairThatTheNextStartDoes(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // relay forwards TCP connections. It halts the first one that carries haltAfter bytes, until breakHalted is called.

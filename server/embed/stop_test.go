@@ -13,8 +13,8 @@ import (
 	"github.com/gorilla/websocket"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
+	"sluice/tests/testkit/wait"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/slow"
 	"sluice/server/h2"
+	"sluice/tests/testkit/slow"
 )
 
 func liveHeap() int {

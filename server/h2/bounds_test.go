@@ -9,9 +9,9 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/h2"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 // until waits for a condition.

@@ -20,10 +20,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/h2"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // What SETTINGS announce: the limit of calls where there is one, the window, the limit of headers.

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 
-	"sluice/runtime/bubble"
 	"sluice/server/h2"
+	"sluice/tests/testkit/bubble"
 )
 
 // countedConn counts writes.

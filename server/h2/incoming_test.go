@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/slow"
 	"sluice/server/h2"
+	"sluice/tests/testkit/slow"
 )
 
 const (

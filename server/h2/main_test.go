@@ -29,9 +29,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/h2"
 	"sluice/server/internal/response"
+	"sluice/tests/testkit/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

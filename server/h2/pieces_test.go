@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/bubble"
 	"sluice/server/h2"
+	"sluice/tests/testkit/bubble"
 )
 
 // chatInPieces opens a stream whose handler sends want in pieces of 10 KB, of which the one at failAt fails. Another

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
-	"sluice/runtime/longtest"
 	"sluice/server/h2"
+	"sluice/tests/testkit/longtest"
 )
 
 // generatedFrames returns a few frames and their description. Most are well-formed, but ignore the streams' states.

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"sluice/internal/testkit/slow"
 	"sluice/server/h2"
+	"sluice/tests/testkit/slow"
 )
 
 // web is what the tests' servers do with requests that are none of gRPC.

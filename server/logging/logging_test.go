@@ -21,9 +21,9 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"sluice/runtime/bubble"
 	"sluice/server/config"
 	"sluice/server/internal/logwriter"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestMain(m *testing.M) {

@@ -3,8 +3,8 @@ package proxy
 import (
 	"testing"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/tinyframes"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/tinyframes"
 )
 
 func TestRequestsInTinyFramesHoldMemoryInProportion(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 func openKeepAlive(t *testing.T, address string) pb.Lease_LeaseKeepAliveClient {

@@ -18,11 +18,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/server/internal/transport"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -12,10 +12,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit/slow"
 	"sluice/server/logging"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit/slow"
 )
 
 // Clients of a namespace see its keys without the prefix, and no others, whatever they call.

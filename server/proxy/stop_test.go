@@ -11,11 +11,11 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/slowlink"
-	"sluice/internal/testkit/wait"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/slowlink"
+	"sluice/tests/testkit/wait"
 )
 
 func TestDisconnectEndsForwardedCallsThatAreOpenEnded(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/runtime/longtest"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
+	"sluice/tests/testkit/longtest"
 )
 
 // free waits until all of b is free, collecting garbage meanwhile.

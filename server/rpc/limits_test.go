@@ -21,11 +21,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/testkit/need"
-	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/need"
 	"sluice/tracing"
 )
 

@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
+	"sluice/tests/testkit/wait"
 )
 
 // transportFlag is what serves the tests' gRPC connections.

@@ -10,11 +10,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/internal/audit"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/wait"
 )
 
 // oversizedMember reports every write as applied with a response above the limit.

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/server/internal/transport"
+	"sluice/tests/testkit/wait"
 )
 
 // testSpace lets a testMember run out of space.

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/internal/transport"
+	"sluice/tests/testkit/wait"
 )
 
 // pausedConn delivers nothing while pause is locked.

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/wait"
 )
 
 func awaitUsage(t *testing.T, b *response.Budget, ok func(waiting, grants int) bool) {

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"sluice/internal/testkit/wait"
 	"sluice/runtime"
+	"sluice/tests/testkit/wait"
 )
 
 // behindOneAddress returns a client whose first connection reaches one server, and all later ones the other.

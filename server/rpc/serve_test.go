@@ -40,9 +40,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/ports"
-	"sluice/internal/testkit/wait"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/transport"
+	"sluice/tests/testkit/wait"
 )
 
 // authority signs the certificates of one test.

@@ -16,10 +16,10 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/internal/drain"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit/wait"
 )
 
 // pastDisconnect is longer than a shutdown waits before it closes connections that have only open-ended calls.

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"sluice/internal/testkit/slow"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/transport"
+	"sluice/tests/testkit/slow"
 	"sluice/tracing"
 )
 

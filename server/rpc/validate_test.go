@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/longtest"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 func decodeTxn(t testing.TB, success, failure []*pb.RequestOp) *wire.TxnRequest {

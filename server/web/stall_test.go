@@ -21,9 +21,9 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 const largeRangeBytes = 4 * responsePieceBytes

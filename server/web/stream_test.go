@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 var streamedPaths = []string{pathWatch, pathKeepAlive, "/v3/maintenance/snapshot", "/v3/election/observe"}

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 	"sluice/tracing/metrics"
 )
 

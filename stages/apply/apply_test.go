@@ -17,9 +17,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 // TestOrder: whoever sees an event, a result or an index finds its state in the view; replicate hears last.

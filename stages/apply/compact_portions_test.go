@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/pacer"
-	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/backend"
+	"sluice/tests/testkit/slow"
 )
 
 // commitClock is a clock that advances by a second with each commit of the database.

@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/wait"
 	"sluice/stages/apply/backend"
+	"sluice/tests/testkit/wait"
 )
 
 const readyToDowngrade = "The server is ready to downgrade"

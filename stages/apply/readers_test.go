@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/wait"
 	"sluice/stages/apply/mvcc"
+	"sluice/tests/testkit/wait"
 )
 
 // holdInBatch applies r and keeps Run inside that batch until release is called.

@@ -13,8 +13,8 @@ import (
 
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit/buckets"
 )
 
 // randomEntry makes an entry of any kind. Small name spaces make refusals, overlaps and leases with keys common.

@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/prototext"
 
-	"sluice/stages/apply/buckets"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/buckets"
 )
 
 func TestUnawaitedWritesHaveTheSameEffectAndNoResponse(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"sluice/stages/apply/auth"
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 // countedLease is a lease with one key that counts how often its keys are listed.

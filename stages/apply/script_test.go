@@ -18,10 +18,10 @@ import (
 
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/buckets"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the scripts' expected output")

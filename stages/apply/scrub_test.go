@@ -16,9 +16,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/mvcc"
+	"sluice/tests/testkit/longtest"
 )
 
 type request = pb.InternalRaftRequest

@@ -19,8 +19,8 @@ import (
 
 	"sluice/mailbox"
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/buckets"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

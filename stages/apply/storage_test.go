@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/buckets"
 )
 
 // TestStorageVersion walks the rules of contract/disk-and-peer.md section 6.3.

@@ -9,9 +9,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 const unreadMin = 64 // the default

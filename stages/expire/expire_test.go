@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // world is the stage with the rest of a member played by the test: revocations come back as changes.

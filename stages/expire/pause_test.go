@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // pausable is a leader whose clock can jump ahead while nothing runs. The times of world leave these pauses out.

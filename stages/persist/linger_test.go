@@ -5,10 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal/fault"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // writers are clients of a log whose syncs take a while, in virtual time.

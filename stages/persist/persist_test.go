@@ -23,13 +23,13 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/internal/pacer"
-	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal/fault"
+	"sluice/tests/testkit/bubble"
 	"sluice/tracing"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // Raft 3.6 matches heartbeat responses by the number, so an old response would confirm a repeated one.

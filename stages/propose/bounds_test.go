@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // sendWrites starts n writes of 1000 bytes, each from its own client. The result cancels them.

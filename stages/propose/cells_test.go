@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 // Few cells, contexts that end at any moment, deadlines, results that come late, twice and for nobody:

@@ -10,8 +10,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
 )
 
 // writer starts a put and returns the channel of its error.

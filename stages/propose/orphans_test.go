@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // A request that was forwarded to a leader which is now disconnected fails with an unknown outcome, soon after the next

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestRequestsWaitingForASlotCountAsPendingBytes(t *testing.T) {

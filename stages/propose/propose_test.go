@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
 )
 
 // fakeRaft stands for replicate and apply: it does with each batch what the test says.

@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestSmallFlightLimitStarvesNoClient(t *testing.T) {

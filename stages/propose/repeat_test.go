@@ -10,9 +10,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 // switchedLinks are connected until down is set.

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestWriteThatReachedNoLeaderWaitsForTheNextOne(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/slow"
 )
 
 // route commits one batch at a time at a fixed rate, and reports each result a delay later.

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 var failoverSeeds = flag.Uint64("failover-seeds", longtest.Pick[uint64](3, 50), "number of seeds for each failover")

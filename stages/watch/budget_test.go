@@ -11,8 +11,8 @@ import (
 	"time"
 	"weak"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 const testBudgetBytes = 1 << 20

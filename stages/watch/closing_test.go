@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 	"sluice/tracing"
 )
 

@@ -15,10 +15,10 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/slow"
 	"sluice/mailbox"
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the scripts' output into them instead of checking it")

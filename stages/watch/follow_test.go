@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 // advance changes a key that nobody watches, and waits for d.

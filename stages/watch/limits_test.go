@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestWindowKeepsRecentRevisionsWithinItsLimits(t *testing.T) {

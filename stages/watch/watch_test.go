@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
 )
 
 var seed = flag.Uint64("seed", 1, "the first of the random test; 0 chooses them")

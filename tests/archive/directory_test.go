@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func TestDirectoryIsCreatedUntilItHasHeldTheArchive(t *testing.T) {

@@ -16,10 +16,10 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
 )
 
 const fipsOnly = "GODEBUG=fips140=only"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // wantAt restores the state at a time.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // proxy stands between the members and the S3 server.

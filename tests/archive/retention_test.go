@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func TestRetentionIsTheLongestOfAnyMember(t *testing.T) {

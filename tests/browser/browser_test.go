@@ -22,9 +22,9 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/optional"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/optional"
 )
 
 var (

@@ -10,8 +10,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
 	"sluice/server/diagnosis/pipeline"
+	"sluice/tests/testkit/need"
 	"sluice/tracing/metrics"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // changeValue changes one byte of a value in the last member's file. The value lies between other large ones in a

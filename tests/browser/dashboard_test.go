@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // mayBeEmpty are the queries, by panel and letter, that filter out what a healthy and lightly loaded cluster reports.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // firstScreen checks that the picture and its longest step need no scrolling, on a desktop and on a phone.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // The page shows the redundancy of a mixed cluster, and does not guess the state of a member that runs etcd.

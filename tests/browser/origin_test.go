@@ -10,7 +10,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // tryKeys is a script that reads the key "k" in two ways, and deletes it without asking for the response. It leaves

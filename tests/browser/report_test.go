@@ -10,8 +10,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // clipped lists what reaches beyond its box. On a phone, tables and drawings may scroll sideways.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // patience is generous, because it only ends a failing test.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // The page lists prefixes as text, follows new writes, and shows no key name on a metrics URL.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 // lateFaults make messages late without losing them. Each takes the leader and the followers in a random order, and

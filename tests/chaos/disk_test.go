@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // stallScope says which of a member's syncs a stall holds.

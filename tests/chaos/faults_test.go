@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // disturber does one fault after the other to a cluster.

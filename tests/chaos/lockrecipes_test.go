@@ -16,9 +16,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
 	"sluice/server/rpc/electionpb"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 var frozenUnlocksFlag = flag.Int("frozen-unlocks", 200, "the rounds of TestUnlockThatAProxyIsForwardingSparesTheNextHold")

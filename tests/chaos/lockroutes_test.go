@@ -17,9 +17,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit"
 )
 
 // route is one way to reach the Lock and Election services.

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 var acquisitionsFlag = flag.Int("acquisitions", 1000, "the least number of acquisitions in TestLockHasOneHolder")

@@ -8,10 +8,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/persist/wal"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 // A crash can lose the last commit index, although the database has applied that entry. If that member is then elected

@@ -8,9 +8,9 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/traffic"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 var (

@@ -14,11 +14,11 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/traffic"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/persist/wal"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 // victims says which members lose power.

@@ -22,8 +22,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/sleep"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 var revocationRounds = flag.Int("revocation-rounds", 3, "faults in TestRevokedMeansRevoked; eight include each kind")

@@ -15,7 +15,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/traffic"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 const comparedPass = `"kind":"compared"` // in the log line of a pass that agreed with a majority

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit"
 )
 
 // receiver reads the next response of a call.

@@ -9,10 +9,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/pki"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/wait"
 )
 
 // The manual recommends a check of /readyz. Published configurations for etcd also check /version.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // library is a client library that has a worker in testdata.

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 // path is what stands between a client and the members.

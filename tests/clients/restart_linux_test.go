@@ -3,8 +3,8 @@ package clients
 import (
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 // Every member is stopped with SIGTERM and started again. The workers' checks show that their watches miss no event.

@@ -9,8 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 
-	"sluice/internal/testkit"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit"
 )
 
 func TestCallWithoutAUserAddsNothingToTheLog(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // cheap makes a login cost what the tests can afford.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"

@@ -18,8 +18,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 // http sends one request over HTTP/1.1 and returns status and body.

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // loose lets members be changed before they have been connected for long.

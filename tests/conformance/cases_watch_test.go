@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // watchStream is a raw watch stream.

@@ -12,7 +12,7 @@ import (
 	"sluice/bench/process"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // acknowledged is what one writer knows: the highest number that the server said it keeps, and the highest

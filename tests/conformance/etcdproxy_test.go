@@ -7,9 +7,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 // etcd's proxy merges a watcher into a live one as soon as a header says that it has caught up.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 func posted(path, format string, args ...any) httpCase {

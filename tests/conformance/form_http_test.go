@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // rawConn is an HTTP/1.1 connection that shows the framing which net/http and websocket libraries hide.

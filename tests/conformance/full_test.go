@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // Without a reserve, a volume that fills ends the process with exit code 1 and one line that names the

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // deviations are the cases of h2spec that Sluice fails, by section and title. In all but the first etcd does the same.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 // The volumes are so tight that old log segments are purged at once and a snapshot does not fit, but raise no alarm.

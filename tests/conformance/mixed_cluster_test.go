@@ -23,8 +23,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // mixedCluster is one etcd member and one Sluice member. The test holds their JWT key, so it can issue a token for

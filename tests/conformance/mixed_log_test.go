@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 var (

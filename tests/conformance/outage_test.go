@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 func quickElections() []string { return []string{"--heartbeat-interval=20", "--election-timeout=200"} }

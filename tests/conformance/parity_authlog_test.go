@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 const loggedPassword = "never-logged"

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // httpAnswer is what both servers must agree on.

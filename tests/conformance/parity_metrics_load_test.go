@@ -21,9 +21,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit/need"
 )
 
 // errorOf drops the result of a call.

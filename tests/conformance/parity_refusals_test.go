@@ -20,8 +20,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // refusingMember is a sole voter with three learners: a scripted one, one with an untrusted certificate, and one that

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // secured runs d with certificates of its own and returns its https address.

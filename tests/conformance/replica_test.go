@@ -13,9 +13,9 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // TestReadOnlyReplica adds a learner that serves reads to three members, and reads, watches and logs in through it

@@ -19,10 +19,10 @@ import (
 	"sluice/mailbox"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/buckets"
 )
 
 // administrator makes random requests of every kind that changes replicated state, as several users, and does not

@@ -13,9 +13,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
 	"sluice/server/cli/tune"
+	"sluice/tests/testkit/longtest"
 )
 
 // tuned changes settings of a member through the verb, and returns the settings named.

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 // A load balancer that checks /version must not take back a member that has restarted behind a firewall.

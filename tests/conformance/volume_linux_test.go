@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/need"
 )
 
 // volume mounts a small memory file system; the test is skipped where that is not allowed.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"testing"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 func volume(t *testing.T, _ int) string {

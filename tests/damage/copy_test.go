@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 func mustRun(t *testing.T, program string, args ...string) {

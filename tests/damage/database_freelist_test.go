@@ -11,10 +11,10 @@ import (
 	bolt "go.etcd.io/bbolt"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 func TestOtherProgramsContinueFromAStoredFreelist(t *testing.T) {

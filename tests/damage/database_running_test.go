@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 // The record that the tests in this file damage. It is the last one, so a commit rewrites its page.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // namesDatabase reports whether a fatal line names a database file and the next step.

@@ -20,14 +20,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 var (

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // TestKillAtEveryStepOfARepair kills a member before each file-changing system call of a repair, and restarts it. One

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // startMember starts a new single member. The fixture tracks the data that putKeys writes to it.

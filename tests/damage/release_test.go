@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // upgradeAndRollBack runs test with the program that writes a directory and the one that opens it next.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // A member that founded its cluster again under the same ID could vote twice in a term.

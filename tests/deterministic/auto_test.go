@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice/runtime"
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit/longtest"
 )
 
 var (

@@ -11,9 +11,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime"
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 var states = flag.Uint64("states", longtest.Pick[uint64](10, 400), "number of generated states")

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"sluice/internal/testkit/optional"
+	"sluice/tests/testkit/optional"
 )
 
 func TestMain(m *testing.M) {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"sluice/runtime"
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate/peer"
+	"sluice/tests/testkit/longtest"
 )
 
 var roleSeeds = flag.Uint64("role-seeds", longtest.Pick[uint64](2, 30), "number of seeds for learner roles")

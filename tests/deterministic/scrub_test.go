@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 var scrubSeeds = flag.Uint64("scrub-seeds", longtest.Pick[uint64](1, 30), "number of seeds for scrubbing")

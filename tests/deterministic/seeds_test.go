@@ -9,7 +9,7 @@ import (
 	"testing/cryptotest"
 
 	"sluice/runtime"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 	"sluice/tracing/metrics"
 )
 

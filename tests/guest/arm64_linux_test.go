@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // qemu-user keeps the host's memory ordering, so this cannot find a race that needs arm64's weaker one.

@@ -3,7 +3,7 @@ package guest
 import (
 	"testing"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func TestKubeletInstallsChangesAndRestoresTheChart(t *testing.T) {

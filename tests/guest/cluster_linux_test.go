@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // kubernetesDir holds Kubernetes' programs, Helm and CoreDNS in conda/bin.

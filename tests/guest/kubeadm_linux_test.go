@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 func TestKubeletMigratesRestoresAndRollsBackTheStaticPod(t *testing.T) {

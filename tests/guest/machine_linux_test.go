@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // bootMode tells testdata/init.sh what to start.

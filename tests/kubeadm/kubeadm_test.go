@@ -13,9 +13,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 const attemptTimeout, waitTimeout = 10 * time.Second, 2 * time.Minute

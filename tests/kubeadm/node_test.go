@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 const (

@@ -18,9 +18,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 const encryptSecrets = `apiVersion: apiserver.config.k8s.io/v1

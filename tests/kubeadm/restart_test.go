@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // The API server's own watch is on one of the members, so at least one step of the restart drains it.

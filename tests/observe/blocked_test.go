@@ -18,8 +18,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/stats"
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 var noise = flag.Int("noise", 0, "rounds in which p99 with everything that looks on blocked is compared with a quiet one")

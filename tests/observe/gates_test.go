@@ -15,8 +15,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/gates"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 const traceAll = "--distributed-tracing-sampling-rate=1000000"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // OpenTelemetry's clients print a header that they cannot parse, unless their logger is replaced.

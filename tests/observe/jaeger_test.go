@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 var withJaeger = flag.Bool("jaeger", false, "run TestJaeger outside the long form; the first run builds Jaeger")

@@ -26,10 +26,10 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/optional"
-	"sluice/internal/testkit/traces"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/optional"
+	"sluice/tests/testkit/traces"
+	"sluice/tests/testkit/wait"
 )
 
 var puts = flag.Int("puts", 2000, "fast puts around the slow one; the long form is 100000")

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // A proposal that is sampled carries its trace context in its entry. To a real etcd among the members, leading or not,

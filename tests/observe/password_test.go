@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func TestPasswordHashingIsNamed(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
 )
 
 func TestDeniedWritesNeitherUseNorRevealAPrefixsRule(t *testing.T) {

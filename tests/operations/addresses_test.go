@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 func TestMembersThatWereFirstStartedAloneReportEachOther(t *testing.T) {

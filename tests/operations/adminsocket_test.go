@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // tune changes a setting through a member's data directory.

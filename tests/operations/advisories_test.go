@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
 )
 
 // These tests, here and in other packages, cover the advisories for etcd that docs/security.md names:

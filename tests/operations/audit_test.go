@@ -28,10 +28,10 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/pki"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/pki"
 )
 
 const storedValue = "stored-value"

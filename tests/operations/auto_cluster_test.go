@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/pki"
 )
 
 const auto = "--initial-cluster-state=auto"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func TestForgottenForceIsReportedAndUndoesNoWrite(t *testing.T) {

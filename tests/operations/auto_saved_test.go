@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/s3dir"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/s3dir"
 )
 
 const none = "--initial-restore=none"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func wantExitCode(t *testing.T, d *process.Daemon, code int, text string) {

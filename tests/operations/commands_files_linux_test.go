@@ -21,9 +21,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/need"
 )
 
 // stopOnceFilled starts cmd, and stops its process at a moment when it has a file with content open in dir. It

@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 // corruptCluster returns three members, of which the last is stopped and has a changed value at revision 2.

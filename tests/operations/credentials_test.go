@@ -28,9 +28,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/pki"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/pki"
 )
 
 // replacement is a way to change a file.

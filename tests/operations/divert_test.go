@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 // dialBalanced returns a plain gRPC client of all members, which repeats no call itself.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 func TestSnapshotBeginsBeforeItsCheckButDamageLeavesNoUsableFile(t *testing.T) {

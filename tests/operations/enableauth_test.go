@@ -6,8 +6,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/pki"
 )
 
 // The stream is opened without etcd's client, which would hide an interruption by opening it again.

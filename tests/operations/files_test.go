@@ -10,7 +10,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/datadir"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // movedAside matches what the runbooks, the doctor's commands and a file system leave in a data directory.

@@ -14,11 +14,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 // lastMember is the killed survivor of a cluster. Its database has applied its whole log.

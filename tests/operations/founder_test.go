@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/s3dir"
 	"sluice/runtime/offline/archive/format"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/s3dir"
 )
 
 // startOnS3 is startLatest for an archive that the members reach through an S3 server.

@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func TestRemovalIsRefusedWhileTheQuorumWouldNeedAVoterThatStoresNothing(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/condition"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 const refusedPeerLine = "refusing a peer that has other data under the same cluster ID"

@@ -16,9 +16,9 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/condition"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 var (

@@ -12,10 +12,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/condition"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
 )
 
 func TestClientThatKeepsTheOldCAIsReported(t *testing.T) {

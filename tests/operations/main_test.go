@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 const (

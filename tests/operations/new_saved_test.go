@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // saveState writes a key, and waits until the place, a flag that names dir, holds it.

@@ -16,9 +16,9 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/releases"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // uniqueWrites puts a new key every 20 ms through each of some members, without waiting for the earlier puts.

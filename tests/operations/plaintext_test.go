@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/pki"
 )
 
 // recorder is a TCP proxy that keeps what its clients send.

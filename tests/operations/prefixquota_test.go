@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func wantQuotaError(t *testing.T, err error, rule string) {

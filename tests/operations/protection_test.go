@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 func TestChangeIsRefusedWhenDirectoryAndVariableNameDifferentClusters(t *testing.T) {

@@ -25,13 +25,13 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/calls"
 	"sluice/internal/condition"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/diagnosis/pipeline"
 	"sluice/server/rpc/lockpb"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/wait"
 )
 
 // clusterStatus returns the JSON of sluice status, whatever its exit status.

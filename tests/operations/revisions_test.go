@@ -19,8 +19,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/sleep"
-	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 )
 
 var (

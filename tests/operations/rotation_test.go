@@ -15,8 +15,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/pki"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/pki"
 )
 
 // putOnce writes over a new connection, as the user that the certificate names.

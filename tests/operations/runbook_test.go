@@ -15,9 +15,9 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/releases"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // The calls through a leader with a stalled disk succeed, so they cannot reveal the stall.

@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 func TestTrialWithALearnerMatchesEtcdAndLeavesItsMembership(t *testing.T) {

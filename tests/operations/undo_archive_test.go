@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // withArchive starts a member that archives to a directory, and returns the flag that reads it.

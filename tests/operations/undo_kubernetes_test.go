@@ -6,7 +6,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // The keys and values in this file imitate an API server. tests/kubeadm has a real one.

@@ -23,9 +23,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
 )
 
 // undoTest is one member, on which sluice history and sluice revert are run.

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 func TestFirstFailedWriteToTheLogStopsTheMember(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"filippo.io/age"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/s3dir"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/s3dir"
+	"sluice/tests/testkit/wait"
 )
 
 // founder returns the member that restores the cluster after a loss.

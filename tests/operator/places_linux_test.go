@@ -11,7 +11,7 @@ import (
 
 	"filippo.io/age"
 
-	"sluice/internal/testkit/s3dir"
+	"sluice/tests/testkit/s3dir"
 )
 
 // places is the state of the archive and the backups, and of the usual settings for them. Advice can change these.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // slip is a mistake or a fault around the voter m.

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/optional"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/optional"
 )
 
 var (

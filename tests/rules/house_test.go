@@ -56,10 +56,10 @@ const oracleModule = "go.etcd.io/etcd/" + "server"
 const processRoom = "bench/process"
 
 // testkitRoom starts members for tests.
-const testkitRoom = "internal/testkit"
+const testkitRoom = "tests/testkit"
 
 // bubbleRoom gives tests virtual time; it imports nothing of the daemon's.
-const bubbleRoom = "runtime/bubble"
+const bubbleRoom = "tests/testkit/bubble"
 
 // design.md section 1: server -> runtime -> stages -> mailbox, tracing; a stage never imports another one.
 // Nothing imports etcd's server.
@@ -81,7 +81,7 @@ func TestImportsPointOneWay(t *testing.T) {
 				continue
 			}
 			toRank, toRoom := layer(to)
-			forTests := to == processRoom || to == bubbleRoom || to == "runtime/longtest" || toRoom == testkitRoom
+			forTests := to == processRoom || to == bubbleRoom || to == "tests/testkit/longtest" || toRoom == testkitRoom
 			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
 			}
@@ -226,7 +226,7 @@ func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
 // A bare skip would let a test drop out of CI unnoticed.
 func TestOnlyTheHelpersSkipTests(t *testing.T) {
 	sources(t, func(path string, fset *token.FileSet, file *ast.File) {
-		if path == "runtime/longtest/longtest.go" || path == testkitRoom+"/need/need.go" {
+		if path == "tests/testkit/longtest/longtest.go" || path == testkitRoom+"/need/need.go" {
 			return
 		}
 		for node := range ast.Preorder(file) {

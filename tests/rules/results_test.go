@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 func TestReleaseRepeatsOnlyJobsThatHaveNotPassedWithTheirInputs(t *testing.T) {

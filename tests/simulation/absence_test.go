@@ -7,10 +7,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/traces"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/traces"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 )

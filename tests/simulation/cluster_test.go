@@ -12,9 +12,9 @@ import (
 
 	"sluice/bench/traffic"
 	"sluice/runtime"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
-	"sluice/runtime/simnet"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/simnet"
 )
 
 var (

@@ -11,8 +11,8 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"sluice/internal/testkit/traces"
-	"sluice/runtime/simnet"
+	"sluice/tests/testkit/simnet"
+	"sluice/tests/testkit/traces"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 	"sluice/tracing/otlp"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
-	"sluice/runtime/simnet"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/simnet"
 	"sluice/tracing"
 )
 

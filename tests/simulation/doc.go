@@ -1,5 +1,5 @@
 // Package simulation runs whole clusters in one process: the members that ship, with all their stages and gRPC
-// services, over a simulated network (runtime/simnet), with logs on simulated disks (stages/persist/wal/fault),
+// services, over a simulated network (tests/testkit/simnet), with logs on simulated disks (stages/persist/wal/fault),
 // under stock clients, in virtual time (testing/synctest). Everything is drawn from a seed: the number of members,
 // sizes and limits, what the network does to messages, and the faults - partitions, deaths with and without notice,
 // power failures that tear what was not synced, slow and stalled disks, orderly restarts, members replaced.

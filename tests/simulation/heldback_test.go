@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 	"sluice/tracing"
 )
 

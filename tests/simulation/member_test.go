@@ -22,9 +22,9 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"sluice/runtime"
-	"sluice/runtime/simnet"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit/simnet"
 )
 
 // member is one place in the cluster, whoever fills it: a process that may be dead, and its disk.

@@ -11,8 +11,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"sluice/bench/traffic"
-	"sluice/runtime/longtest"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 // named are some of the troubles.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 const prometheusConfig = `

@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/wait"
 )
 
 const archiveURL = "s3://" + process.S3Bucket + "/production"

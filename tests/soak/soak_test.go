@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/optional"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/optional"
 )
 
 var (

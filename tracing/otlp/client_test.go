@@ -26,7 +26,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"sluice/internal/durable/smallfile"
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/slow"
 	"sluice/tracing"
 )
 

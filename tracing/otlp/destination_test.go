@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // withEnv gives cfg an environment and a log. A name without the OTEL_ prefix is an option of the OTLP exporter.

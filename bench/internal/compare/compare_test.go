@@ -13,13 +13,13 @@ import (
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/bench/workload"
-	"sluice/internal/testkit/optional"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/optional"
 
 	"go.uber.org/goleak"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 func TestMain(m *testing.M) {

@@ -8,8 +8,8 @@ import (
 
 	"sluice/bench/internal/term"
 	"sluice/bench/workload"
-	"sluice/internal/testkit/external"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/longtest"
 )
 
 // The line of a kind of long work has both kinds of calls on both members, each against its own quiet value; what

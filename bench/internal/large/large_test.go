@@ -11,7 +11,7 @@ import (
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/host"
 	"sluice/bench/stats"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestRatiosDivideSluicesMedianByEtcds(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"sluice/bench/internal/host"
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 func TestATinyStoreLivesThroughEveryStep(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sluice/bench/internal/term"
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 func TestPrintedDeleteKeepsItsPrefixInAShell(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/jsonkeys"
+	"sluice/tests/testkit/jsonkeys"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the lists of JSON keys in testdata")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 func written(t *testing.T, write func(*Writer)) string {

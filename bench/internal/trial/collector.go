@@ -10,7 +10,7 @@ import (
 	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
 	"google.golang.org/grpc"
 
-	"sluice/internal/testkit/traces"
+	"sluice/tests/testkit/traces"
 )
 
 // collector keeps the spans that it receives.

@@ -43,5 +43,5 @@
 // background job is a real defragmentation, on a simulated volume with a limited bandwidth. A trial is discarded,
 // before any tool is asked, if a hypervisor takes 5% of the CPU time.
 //
-// Package internal/testkit/trials keeps recorded trials, which this package's tests score again.
+// Package tests/testkit/trials keeps recorded trials, which this package's tests score again.
 package trial

@@ -8,7 +8,7 @@ import (
 
 	"sluice/internal/cause"
 	"sluice/internal/condition"
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/trials"
 )
 
 // incident is a situation that operators meet, with its own recipe and right answers. Its cluster has three or five

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"sluice/bench/internal/probe"
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/trials"
 )
 
 // This file has the incidents in which healthy members turn some clients away.

@@ -8,7 +8,7 @@ import (
 	"sluice/bench/internal/probe"
 	"sluice/internal/cause"
 	"sluice/internal/condition"
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/trials"
 )
 
 // This file has the incidents in which members restart. All of them run again when the tools are asked.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice/internal/cause"
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/trials"
 )
 
 // fault is what the generator does to a cluster.

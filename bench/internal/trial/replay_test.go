@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/trials"
 	"sluice/server/diagnosis/pipeline"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/trials"
 )
 
 // With -v, it prints the answers that are not right.

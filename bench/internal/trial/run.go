@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/trials"
 )
 
 // Config describes a series of trials.

@@ -11,8 +11,8 @@ import (
 
 	"sluice/internal/cause"
 	"sluice/internal/gates"
-	"sluice/internal/testkit/traces"
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/traces"
+	"sluice/tests/testkit/trials"
 )
 
 // answer is a tool's diagnosis. The zero value says that it has found nothing.

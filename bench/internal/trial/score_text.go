@@ -8,8 +8,8 @@ import (
 
 	"sluice/internal/cause"
 	"sluice/internal/condition"
-	"sluice/internal/testkit/trials"
 	"sluice/server/cli/tune"
+	"sluice/tests/testkit/trials"
 )
 
 // The advice and the status are read as a person reads them, which also works for older versions.

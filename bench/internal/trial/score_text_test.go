@@ -3,7 +3,7 @@ package trial
 import (
 	"testing"
 
-	"sluice/internal/testkit/trials"
+	"sluice/tests/testkit/trials"
 )
 
 func TestOnlyATieBetweenTwoRealCausesIsNoDoubt(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
-	"sluice/internal/testkit/trials"
 	"sluice/internal/text"
 	"sluice/server/cli/tune"
+	"sluice/tests/testkit/trials"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"sluice/internal/cause"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }

@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/wal"
+	"sluice/tests/testkit/slow"
 )
 
 func check(t *testing.T, err error) {

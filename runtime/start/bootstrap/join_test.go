@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/remote"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit/bubble"
 )
 
 // laggingPeer lists the second member only after it has applied its addition.

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/remote"
+	"sluice/tests/testkit/bubble"
 )
 
 // The name "unready" has no record, and is never needed: both sides write it the same way.

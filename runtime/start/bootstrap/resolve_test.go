@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // dns is a Resolver backed by a map.

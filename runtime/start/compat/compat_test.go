@@ -13,9 +13,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/external"
 	"sluice/runtime/workers/remote"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit/external"
 )
 
 func must(t *testing.T, err error) {

@@ -7,10 +7,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/replicate/peer"
+	"sluice/tests/testkit/bubble"
 )
 
 func TestLearnerWaitsUnlessItsLeaderIsKnownNotToPromoteIt(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestANoticeStandsForADayInItsOwnCluster(t *testing.T) {

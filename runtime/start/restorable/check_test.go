@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"sluice/internal/condition"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/saved"
 	"sluice/runtime/workers/worker"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func second(n int64) time.Time { return time.Unix(1e9+n, 0).UTC() }

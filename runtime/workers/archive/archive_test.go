@@ -22,10 +22,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/replay"
 	"sluice/runtime/offline/archive/store"
@@ -35,6 +32,9 @@ import (
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"filippo.io/age"
 
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/replay"
 	"sluice/runtime/offline/archive/store"
+	"sluice/tests/testkit/slow"
 )
 
 // observed is a reader's store that records its listings and can spoil downloads.

@@ -17,9 +17,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 var (

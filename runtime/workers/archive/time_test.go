@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/slow"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/replay"
+	"sluice/tests/testkit/slow"
 )
 
 // moment writes once, and returns a target that lies between that write and the next, with its revision.

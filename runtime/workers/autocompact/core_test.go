@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/longtest"
 	"sluice/runtime/workers/autodefrag"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 var seeds = flag.Int("seeds", 0, "number of generated loads; 0 is the default of the test's form")

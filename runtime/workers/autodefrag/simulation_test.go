@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/slow"
 )
 
 const simulationStep = 250 * time.Millisecond

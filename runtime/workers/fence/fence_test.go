@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/worker"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 var testPeers = []Peer{{ID: 3, URLs: []string{"http://127.0.0.1:3"}}}

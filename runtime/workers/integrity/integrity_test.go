@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/changed"
-	"sluice/runtime/longtest"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/worker"
+	"sluice/tests/testkit/longtest"
 )
 
 // member is a voter with a fence in memory.

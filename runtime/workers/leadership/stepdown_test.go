@@ -12,14 +12,14 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/replicate"
+	"sluice/tests/testkit/bubble"
 )
 
 // oneWayRaft leads, and hears from member 2, which it cannot dial.

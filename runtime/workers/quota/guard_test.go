@@ -13,8 +13,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/runtime/shares"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
@@ -23,6 +21,8 @@ import (
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 )
 

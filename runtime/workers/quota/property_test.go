@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
 )
 
 // quotaPrefixes are nested. Generated keys are under both, under the outer one, or under neither.

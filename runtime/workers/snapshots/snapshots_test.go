@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/backend"
+	"sluice/tests/testkit/bubble"
 )
 
 // endlessCheck is a store whose check lasts beyond the start of a stop.

@@ -10,10 +10,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/stages/apply"
 	"sluice/stages/propose"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 )
 

@@ -8,12 +8,12 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/runtime/bubble"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
 )
 
 // cutOff is a member whose proposals fail at once.

@@ -14,11 +14,11 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/ports"
-	"sluice/internal/testkit/slowlink"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/drain"
 	"sluice/server/internal/subprogram"
 	"sluice/server/logging"
+	"sluice/tests/testkit/slowlink"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/pki"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/wait"
 )
 
 // besideRelease returns a cluster whose second member runs release. The others have its default for a shared setting.

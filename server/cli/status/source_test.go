@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/longtest"
 	"sluice/server/admin"
 	"sluice/server/diagnosis/pipeline"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 // view is what a member of the cluster c1 says. instances lists the processes of its members 1 and 2.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"unicode"
 
-	"sluice/internal/testkit/slow"
 	"sluice/server/admin"
 	"sluice/server/diagnosis/pipeline"
+	"sluice/tests/testkit/slow"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) string {

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 func TestALowVolumeIsAFinding(t *testing.T) {

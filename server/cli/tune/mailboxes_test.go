@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"sluice/internal/mailboxes"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 func TestEveryMailboxIsTunedByItsNameOrExplained(t *testing.T) {

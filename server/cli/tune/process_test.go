@@ -10,10 +10,10 @@ import (
 	"unicode/utf8"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
 	"sluice/server/diagnosis/pipeline"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }

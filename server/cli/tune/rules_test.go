@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
 	"sluice/runtime/settings"
+	"sluice/tests/testkit"
 )
 
 // expect runs sluice tune, and checks its exit code and that it prints each of says, however the lines are wrapped.

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/jsonkeys"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
 	"sluice/server/diagnosis/pipeline"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/jsonkeys"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 func TestJSONKeepsTheKeysOfTheLatestRelease(t *testing.T) {

@@ -18,10 +18,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/jsonkeys"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/jsonkeys"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 var inNamespace = flag.String("in-namespace", "", "internal: the job of a child of TestScriptsDoWhatTheyDid, in JSON")

@@ -19,10 +19,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/server/cli/tune"
 	"sluice/stages/wire"
+	"sluice/tests/testkit"
 )
 
 // state is a set of situations that a script meets. In each, an unrelated cluster serves the default port.

@@ -12,7 +12,7 @@
 //
 // cluster.judge has the order of the rules: limits that a setting can raise come before that sum. Each rule returns a
 // diagnosis, diagnosis.write makes sentences of it, and WithCapacity puts a finding before them. The tests replay
-// recorded trials; see package internal/testkit/trials before you change a rule.
+// recorded trials; see package tests/testkit/trials before you change a rule.
 //
 // A setting is recommended only if work measurably waits at its limit. A limit also makes work wait when the disk or
 // the CPU behind it is saturated. Raising it then only moves the queue, so the resource is reported instead. The

@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 	"testing"
 
-	"sluice/internal/testkit/trials"
 	"sluice/server/diagnosis/pipeline"
+	"sluice/tests/testkit/trials"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update testdata/answers.txt")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"sluice/internal/condition"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 	"sluice/tracing/metrics"
 )
 

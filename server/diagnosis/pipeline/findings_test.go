@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/server/diagnosis/advice"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestGrowthIsForecastWithoutAnOpenPage(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"sluice/internal/steps"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/server/diagnosis/advice"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestMeanRequestCoversTheWindowAndNoLocks(t *testing.T) {

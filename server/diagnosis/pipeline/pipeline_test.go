@@ -16,9 +16,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 )

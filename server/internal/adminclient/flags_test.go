@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"sluice/internal/help"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/pki"
 )
 
 // resolve describes the target of a line that has variables first, as in a shell. It contacts no endpoint, except for

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/internal/testkit/external"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/need"
 )
 
 func check(t *testing.T, err error) {

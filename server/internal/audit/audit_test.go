@@ -13,8 +13,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 // disk is an output that can block, and that is full after room bytes unless room is negative.

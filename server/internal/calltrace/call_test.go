@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 )
 

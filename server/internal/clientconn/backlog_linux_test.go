@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // accepted returns both ends of a TCP connection.

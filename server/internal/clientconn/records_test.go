@@ -15,8 +15,8 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"sluice/runtime/bubble"
 	"sluice/server/h2"
+	"sluice/tests/testkit/bubble"
 )
 
 // writeCounter counts the writes of one goroutine.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit/pki"
 )
 
 func TestCheckRejectsEveryKeyFileWithASkippedPart(t *testing.T) {

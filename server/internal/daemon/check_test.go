@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit"
 	"sluice/server/config"
+	"sluice/tests/testkit"
 )
 
 // checkErrors returns the failed checks of a command line, one on each line.

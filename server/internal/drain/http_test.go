@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 func TestDisconnectClosesAConnectionWithoutARequest(t *testing.T) {

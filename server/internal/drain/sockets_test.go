@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
 	"sluice/server/internal/clientconn"
+	"sluice/tests/testkit/wait"
 )
 
 func must(t *testing.T, err error) {

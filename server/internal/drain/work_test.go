@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // returns reports whether wait returns before its context ends.

@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
 	"sluice/stages/courtesy"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 // A client's responses are admitted in order, even if a smaller one would fit sooner.

@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
 	"sluice/server/internal/clientconn"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
 )
 
 const loanBudget = 64 << 20

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 func TestUnreadResponseStallsAtItsTimeout(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice/internal/gates"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 	"sluice/tracing"
 )
 

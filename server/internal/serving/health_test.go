@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/wait"
 )
 
 // standingNews is a stall of the disk, and what is closed when it or the leader changes.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit/pki"
 )
 
 func TestABundleIsJudgedByTheCAsInUse(t *testing.T) {

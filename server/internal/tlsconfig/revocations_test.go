@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit/pki"
 )
 
 func pemList(der []byte) string {

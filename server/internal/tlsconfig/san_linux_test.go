@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit/pki"
 )
 
 // caller is the address from which the peer connects. No hosts file names it.

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/internal/testkit/pki"
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/slow"
 )
 
 func check(t *testing.T, err error) {

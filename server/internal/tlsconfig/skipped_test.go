@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit/pki"
 )
 
 func trusts(d *Dialer, cas ...*pki.Identity) bool {

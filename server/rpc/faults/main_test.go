@@ -16,13 +16,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/wait"
 )
 
 func TestMain(m *testing.M) {

@@ -17,11 +17,11 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
 	"sluice/runtime"
-	"sluice/runtime/longtest"
 	"sluice/server/rpc"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 const valueBytes = 100 << 10

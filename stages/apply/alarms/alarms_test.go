@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 // TestStoredForm compares with the bytes of contract/disk-and-peer.md section 4.4, and lowers what another

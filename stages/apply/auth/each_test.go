@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 // keySet is sorted keys that count their lookups.

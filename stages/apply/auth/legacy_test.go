@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 func TestUserStoredWithoutOptionsGainsNone(t *testing.T) {

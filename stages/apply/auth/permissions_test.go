@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 func TestPermissionsOfManyRolesAddUpAndFollowChanges(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/slow"
 )
 
 // busy writes while something runs, and checks afterwards what must be there.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // mappedKiB is how much of the file at path is resident in this process.

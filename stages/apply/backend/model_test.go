@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/slow"
 )
 
 // model is the naive version: a map per bucket, copied at every Acquire.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/slow"
 )
 
 const pageSizeVariable = "SLUICE_TEST_PAGE_BYTES"

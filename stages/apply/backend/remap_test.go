@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 // The trap of bbolt: a commit that outgrows the mapping waits for every open read transaction, and no new one

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 func load(t testing.TB, m *buckets.Memory) *Set {

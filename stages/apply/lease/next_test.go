@@ -3,7 +3,7 @@ package lease
 import (
 	"testing"
 
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 func TestNextKeyFindsTheFirstKeyFromAPoint(t *testing.T) {

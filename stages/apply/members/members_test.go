@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/apply/buckets"
+	"sluice/tests/testkit/buckets"
 )
 
 const testID = 0x64674cd17a494f9e // of http://127.0.0.1:24001 with token etcd-cluster

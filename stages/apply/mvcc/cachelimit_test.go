@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 func TestValuesBeyondTheCacheLimitAreReadFromTheFile(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/changed"
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 // changeLog is an observer that survives restarts of the store.

@@ -10,10 +10,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/internal/testkit/slow"
-	"sluice/runtime/longtest"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/slow"
 )
 
 // TestLoadRebuildsTheStore: keys, history and leases are those that were written.

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
 )
 
 func TestChecksumsCanBeJoined(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal"
+	"sluice/tests/testkit/bubble"
 )
 
 // The first sync fails, which shows how much was written before it. A later sync would not report that loss.

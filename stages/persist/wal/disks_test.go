@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/testkit/slow"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
+	"sluice/tests/testkit/slow"
 )
 
 // onBothDisks runs test on the real disk and on the fault disk, each with an empty directory.

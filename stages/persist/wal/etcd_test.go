@@ -14,11 +14,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
 )
 
 // etcd is an etcd member with helpers for its JSON gateway.

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/internal/testkit/need"
 	"sluice/stages/persist/wal"
+	"sluice/tests/testkit/need"
 )
 
 const watermarkFile = ".synced.tmp"

@@ -11,10 +11,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 const watermarkPath = walDir + "/.synced.tmp"

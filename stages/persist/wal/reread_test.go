@@ -11,10 +11,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/longtest"
 )
 
 // rereadRun is a log under random appends, overwrites, checkpoints and deaths, and what it must give back.

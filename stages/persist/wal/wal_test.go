@@ -16,11 +16,11 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"sluice/internal/testkit/need"
-	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

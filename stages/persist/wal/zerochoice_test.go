@@ -7,10 +7,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/bubble"
 )
 
 // growingLog is a log in virtual time with Prepare beside it.

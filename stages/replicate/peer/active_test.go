@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // beforeStreams calls admit for each request for a stream, and refuses the request if it returns false.

@@ -18,13 +18,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	reference "sluice/bench/process"
-	"sluice/internal/testkit"
-	"sluice/internal/testkit/need"
-	"sluice/internal/testkit/wait"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/wire"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
 )
 
 const patience = wait.Limit

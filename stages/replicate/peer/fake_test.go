@@ -15,9 +15,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // etcd is a peer that does as the test says.

@@ -9,8 +9,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/wait"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/wait"
 )
 
 // Requests are much slower than a stream. If a backlog had to finish by requests, the new stream would stay silent

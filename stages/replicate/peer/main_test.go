@@ -18,9 +18,9 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap/zaptest"
 
-	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -6,7 +6,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 	"sluice/tracing/metrics"
 )
 

@@ -16,9 +16,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/internal/ports"
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 // door is a way to a node that can be cut, held and closed.

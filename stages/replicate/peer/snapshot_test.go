@@ -12,8 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/slow"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/slow"
+	"sluice/tests/testkit/wait"
 )
 
 func database(seed uint64, size int) []byte {

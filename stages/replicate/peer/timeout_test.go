@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/wait"
 )
 
 // stalledListener accepts connections whose other end never reads or writes.

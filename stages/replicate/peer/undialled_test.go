@@ -14,8 +14,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/internal/testkit/wait"
 	"sluice/stages/wire"
+	"sluice/tests/testkit/wait"
 )
 
 func response(kind raftpb.MessageType, term, index uint64) *raftpb.Message {

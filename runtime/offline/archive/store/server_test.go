@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 // isolate hides the user's AWS settings, and returns the new home directory.

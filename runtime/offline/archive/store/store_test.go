@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 func TestStoresBehaveAlike(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/internal/testkit/slow"
+	"sluice/tests/testkit/slow"
 )
 
 var seeds = flag.Uint64("seeds", 1000, "how many generated incidents to revert")

@@ -11,11 +11,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice/internal/testkit/pki"
-	"sluice/internal/testkit/wait"
-	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/tlsconfig"
+	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/wait"
 )
 
 var errDistrusted = &net.OpError{Op: "remote error", Err: errors.New("tls: bad certificate")}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 const hashTime = 80 * time.Millisecond

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/propose"
+	"sluice/tests/testkit/bubble"
 )
 
 var errFull = &propose.Refused{Gate: propose.GateWaiting, Reason: propose.ErrTooManyRequests}

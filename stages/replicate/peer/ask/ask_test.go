@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/goleak"

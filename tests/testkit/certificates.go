@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/internal/testkit/pki"
+	"sluice/tests/testkit/pki"
 )
 
 // TLSFlags writes a certificate, its key and a CA to files, and returns the flags that make a member use them. prefix

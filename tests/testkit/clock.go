@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // unixToWall is the number of seconds from 1885 to 1970, which time.Now adds to the system's time.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/longtest"
 )
 
 // Variable, if it is 1, runs these tests without the long form's additional tests and rounds.

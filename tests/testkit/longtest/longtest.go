@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"testing"
 
-	"sluice/runtime/bubble"
+	"sluice/tests/testkit/bubble"
 )
 
 const variable = "SLUICE_LONG_TESTS"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sluice/internal/releases"
-	"sluice/internal/testkit/need"
+	"sluice/tests/testkit/need"
 )
 
 // ReleasedFile returns a file of a release from the git history. path begins at the repository's root.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit"
+	"sluice/tests/testkit"
 )
 
 // replacements maps the functions of bench/process and need that bypass the kit to those that tests use instead.
@@ -19,7 +19,7 @@ var replacements = map[string]string{"New": "Member", "NewCluster": "Describe", 
 
 // bypasses returns the uses of those functions in a file, under whatever name it imports their package.
 func bypasses(file *ast.File) (uses []*ast.Ident) {
-	packages := map[string]string{`"sluice/bench/process"`: "process", `"sluice/internal/testkit/need"`: "need"}
+	packages := map[string]string{`"sluice/bench/process"`: "process", `"sluice/tests/testkit/need"`: "need"}
 	var names []string
 	for _, spec := range file.Imports {
 		name := packages[spec.Path.Value]

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 // The other tests run this one in a child process.

@@ -13,7 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/ports"
 	"sluice/internal/releases"
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 func program[T any](t testing.TB, name string, build func() (T, error)) T {

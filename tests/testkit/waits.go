@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // Check ends the test if err is not nil.

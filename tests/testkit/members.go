@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/testkit/wait"
+	"sluice/tests/testkit/wait"
 )
 
 // Spec describes the members of a new cluster.

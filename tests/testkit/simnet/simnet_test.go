@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/replicate/peer"
+	"sluice/tests/testkit/bubble"
 )
 
 // place is a member as the network sees it: what it has heard, and the one snapshot that it can send or has received.

@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"sluice/internal/testkit/external"
-	"sluice/runtime/longtest"
+	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/longtest"
 )
 
 // Test skips the test in the default form. Unlike after longtest.Only, it still runs in the medium form, and therefore

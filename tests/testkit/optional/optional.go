@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"sluice/internal/testkit/external"
+	"sluice/tests/testkit/external"
 )
 
 // Tests keeps the named tests from running unless the flag is set. Call it in TestMain, before the tests run.
