@@ -43,7 +43,7 @@
 //     tracing.Stamp for each batch.
 //  2. Give it a meter in newMeters and meters.all, build it in Member.build, and connect it in adapters.go. Add its
 //     mailbox as package mailboxes describes, and its Gates to Member.meterGates.
-//  3. Add it to words.js and map.js in server/diagnosis/pipeline/page, and to section 2 of design.md.
+//  3. Add it to words.js and map.js in server/diagnosis/statuspage/page, and to section 2 of design.md.
 //  4. For a span, follow Persist through package tracing: Trails, Story, parts.go, spans_stages.go and verdict.go. Map
 //     its verdict in internal/cause. No test notices a missing span, so add one to tests/observe.
 //

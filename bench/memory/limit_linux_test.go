@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -118,9 +118,9 @@ func TestGoMemLimitSizesTheMemberButRefusesNothing(t *testing.T) {
 	page, err := d.Page(ctx, "/pipeline.json")
 	check(t, err)
 	defer func() { check(t, page.Close()) }()
-	var cluster pipeline.Cluster
+	var cluster statuspage.Cluster
 	check(t, json.NewDecoder(page).Decode(&cluster))
-	lowered := func(g pipeline.Gate) bool { return g.Name == "read-budget-bytes" && g.Limit == "5MiB" }
+	lowered := func(g statuspage.Gate) bool { return g.Name == "read-budget-bytes" && g.Limit == "5MiB" }
 	if f := cluster.Members[0].Figures; f.Memory.Limit != 64<<20 || !slices.ContainsFunc(f.Gates, lowered) {
 		t.Errorf("the page shows %+v and %v", f.Memory, f.Gates)
 	}

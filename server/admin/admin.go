@@ -15,7 +15,7 @@ import (
 
 	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/browser"
 	"sluice/server/internal/caller"
 	"sluice/server/internal/privilege/hide"
@@ -71,7 +71,7 @@ type Answer struct {
 
 // Cluster is the body of a response at ClusterPath.
 type Cluster struct {
-	pipeline.Report
+	statuspage.Report
 	ClientURLs map[string][]string `json:"client_urls"` // by member ID
 	Auth       bool                `json:"auth_enabled"`
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminsocket"
 )
 
@@ -45,7 +45,7 @@ func FindSocket(instance string) (path string, found bool) {
 
 // LocalSocket returns the socket of a member if it is on this machine and this user may use it. Unlike FindSocket, it
 // also finds one in a runtime directory that only the member knows, such as that of its systemd unit.
-func LocalSocket(member *pipeline.Tuning) (path string, found bool) {
+func LocalSocket(member *statuspage.Tuning) (path string, found bool) {
 	if adminsocket.IsOwn(member.Socket) {
 		return member.Socket, true
 	}

@@ -17,7 +17,7 @@ import (
 	"sluice/server/cli/archive"
 	"sluice/server/cli/charthook"
 	"sluice/server/cli/doctor"
-	"sluice/server/cli/forward"
+	"sluice/server/cli/gateway"
 	"sluice/server/cli/restore"
 	"sluice/server/cli/status"
 	"sluice/server/cli/tune"
@@ -81,8 +81,8 @@ func builtinCommands() []Command {
 		withinMemoryLimit(Command{archive.Verb, archive.Summary, func(in Invocation) (int, os.Signal) {
 			return archive.Run(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}}),
-		{forward.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
-			return forward.Run(in.Args, in.Streams, notifyReady)
+		{gateway.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
+			return gateway.Run(in.Args, in.Streams, notifyReady)
 		}},
 		{proxy.Verb, "Run a gRPC proxy in front of a cluster.", func(in Invocation) (int, os.Signal) {
 			host := proxy.Host{Ready: notifyReady, Certificate: daemon.SelfSignedCertificate}

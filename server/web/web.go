@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/serving"
 	"sluice/tracing/metrics"
 )
@@ -122,7 +122,7 @@ func (w *Web) Metrics() http.Handler {
 func beside(own, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
-		case pipeline.PagePath, pipeline.JSONPath, pipeline.RunbooksPath:
+		case statuspage.PagePath, statuspage.JSONPath, statuspage.RunbooksPath:
 			if own != nil {
 				own.ServeHTTP(rw, r)
 				return

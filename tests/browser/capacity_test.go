@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit/need"
 	"sluice/tracing/metrics"
 )
@@ -30,7 +30,7 @@ func TestPageExplainsAFullDatabase(t *testing.T) {
 		}
 	})
 	b := open(t, c.Members[0].Client+"/")
-	for location, deadline := "", time.Now().Add(30*time.Second); !strings.HasSuffix(location, pipeline.PagePath); {
+	for location, deadline := "", time.Now().Add(30*time.Second); !strings.HasSuffix(location, statuspage.PagePath); {
 		// This can fail while the browser follows the link.
 		if err := chromedp.Run(b.ctx, chromedp.Location(&location)); time.Now().After(deadline) {
 			t.Fatalf("/ does not lead to the page, but to %q: %v", location, err)
@@ -72,17 +72,17 @@ func TestPageExplainsAFullDatabase(t *testing.T) {
 
 func TestMemberNamesStayText(t *testing.T) {
 	const name = `<img src=x><b>m`
-	p := pipeline.New(pipeline.Config{
+	p := statuspage.New(statuspage.Config{
 		Metrics: metrics.New(false), Cluster: 1, Self: 2,
-		Members:  func() []pipeline.Known { return []pipeline.Known{{ID: 2, Name: name, ClientURL: name}} },
+		Members:  func() []statuspage.Known { return []statuspage.Known{{ID: 2, Name: name, ClientURL: name}} },
 		Standing: func() (leader, term uint64) { return 2, 3 },
-		State: func(int, int) pipeline.State {
-			return pipeline.State{AlarmMembers: []pipeline.Alarm{{Type: "NOSPACE", Member: "2"}}}
+		State: func(int, int) statuspage.State {
+			return statuspage.State{AlarmMembers: []statuspage.Alarm{{Type: "NOSPACE", Member: "2"}}}
 		},
 	})
 	front := httptest.NewServer(p.Handler())
 	defer front.Close()
-	b := open(t, front.URL+pipeline.PagePath)
+	b := open(t, front.URL+statuspage.PagePath)
 	for _, selector := range []string{"#findings", "#findings pre", "#capacity", "#cluster"} {
 		awaitText(t, b, selector, name)
 	}

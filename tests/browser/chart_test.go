@@ -4,21 +4,21 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tracing/metrics"
 )
 
 // pausedPage opens the page of an idle member and pauses it, so that a test can give it figures.
 func pausedPage(t *testing.T) *tab {
 	t.Helper()
-	front := httptest.NewServer(pipeline.New(pipeline.Config{
+	front := httptest.NewServer(statuspage.New(statuspage.Config{
 		Metrics: metrics.New(false), Self: 1,
-		Members:  func() []pipeline.Known { return []pipeline.Known{{ID: 1, Name: "m1"}} },
+		Members:  func() []statuspage.Known { return []statuspage.Known{{ID: 1, Name: "m1"}} },
 		Standing: func() (leader, term uint64) { return 1, 3 },
-		State:    func(int, int) pipeline.State { return pipeline.State{} },
+		State:    func(int, int) statuspage.State { return statuspage.State{} },
 	}).Handler())
 	t.Cleanup(front.Close)
-	b := open(t, front.URL+pipeline.PagePath)
+	b := open(t, front.URL+statuspage.PagePath)
 	awaitText(t, b, "#findings", `^The cluster is idle\.$`)
 	eval[bool](t, b, `byID("pause").click();
 		var cluster = state.last.cluster, figures = cluster.members[0].figures, clock = timeline.now;

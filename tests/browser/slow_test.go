@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 )
@@ -47,16 +47,16 @@ func records(at time.Time) []tracing.Record {
 func TestSlowRequests(t *testing.T) {
 	metrics := metrics.New(false)
 	at := time.Now()
-	p := pipeline.New(pipeline.Config{
-		Metrics: metrics, Cluster: 1, Self: 2, Members: func() []pipeline.Known { return []pipeline.Known{{ID: 2, Name: "m2"}} },
+	p := statuspage.New(statuspage.Config{
+		Metrics: metrics, Cluster: 1, Self: 2, Members: func() []statuspage.Known { return []statuspage.Known{{ID: 2, Name: "m2"}} },
 		Standing: func() (leader, term uint64) { return 2, 3 },
-		State: func(int, int) pipeline.State {
-			return pipeline.State{Raft: pipeline.Raft{State: "leader", Term: 3}, Slow: records(at)}
+		State: func(int, int) statuspage.State {
+			return statuspage.State{Raft: statuspage.Raft{State: "leader", Term: 3}, Slow: records(at)}
 		},
 	})
 	front := httptest.NewServer(p.Handler())
 	defer front.Close()
-	b := open(t, front.URL+pipeline.PagePath+"#requests")
+	b := open(t, front.URL+statuspage.PagePath+"#requests")
 	mustAwait(t, b, `document.querySelectorAll("#slow > li").length === 4`)
 	for i, blame := range []string{"fsync", "network", "apply", "barrier"} {
 		if got := eval[[]string](t, b, `[...document.querySelectorAll("#slow > li")].map((e) => e.dataset.blame)`)[i]; got != blame {

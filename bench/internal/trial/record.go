@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 )
 
 // requestsKept is the number of slow requests whose evidence a trial keeps.
@@ -36,7 +36,7 @@ func (c *cluster) record(ctx context.Context, o *outcome, member int) error {
 	return err
 }
 
-func (c *cluster) report(ctx context.Context, member int) (r pipeline.Report, err error) {
+func (c *cluster) report(ctx context.Context, member int) (r statuspage.Report, err error) {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -59,23 +59,23 @@ func (c *cluster) report(ctx context.Context, member int) (r pipeline.Report, er
 }
 
 // essentials returns the parts of a report that the advice reads.
-func essentials(r pipeline.Report) pipeline.Report {
-	c := &pipeline.Cluster{Self: r.Cluster.Self, Leader: r.Cluster.Leader, Findings: r.Cluster.Findings}
+func essentials(r statuspage.Report) statuspage.Report {
+	c := &statuspage.Cluster{Self: r.Cluster.Self, Leader: r.Cluster.Leader, Findings: r.Cluster.Findings}
 	for _, m := range r.Cluster.Members {
 		if m.Figures != nil {
-			m.Figures = &pipeline.Figures{Clients: m.Figures.Clients}
+			m.Figures = &statuspage.Figures{Clients: m.Figures.Clients}
 		}
 		m.Health, m.PeerURL = nil, ""
 		c.Members = append(c.Members, m)
 	}
-	tunings := map[string]*pipeline.Tuning{}
+	tunings := map[string]*statuspage.Tuning{}
 	for id, t := range r.Tuning {
-		tunings[id] = &pipeline.Tuning{
+		tunings[id] = &statuspage.Tuning{
 			Settings: t.Settings, Ceilings: t.Ceilings, Recent: t.Recent, Calls: t.Calls, Work: t.Work, Acks: t.Acks,
-			Election: t.Election, Process: pipeline.Process{Tracing: t.Tracing},
+			Election: t.Election, Process: statuspage.Process{Tracing: t.Tracing},
 		}
 	}
-	return pipeline.Report{Cluster: c, Tuning: tunings}
+	return statuspage.Report{Cluster: c, Tuning: tunings}
 }
 
 // fractions matches the values in JSON whose many digits would not compress.

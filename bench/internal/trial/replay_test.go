@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/trials"
 )
@@ -16,9 +16,9 @@ import (
 func TestAdviceIsRightOrDoubtfulInTheRecordedTrials(t *testing.T) {
 	recorded, counts := trials.Recorded(t), map[score]float64{}
 	for _, trial := range recorded {
-		var report pipeline.Report
+		var report statuspage.Report
 		testkit.Check(t, json.Unmarshal(trial.Report, &report))
-		advice := report.Advise(pipeline.Report{})
+		advice := report.Advise(statuspage.Report{})
 		s := scoreAdvice(trial.Causes, advice)
 		counts[s]++
 		if s != right {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 )
 
 func TestMistakesAreExplained(t *testing.T) {
@@ -38,18 +38,18 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestBaseFailsOnlyIfNoMemberCanUploadIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		members     []pipeline.Archive
+		members     []statuspage.Archive
 		done, fails bool
 	}{
-		"pruning fails":       {members: []pipeline.Archive{{Uploading: true, Problem: "cannot prune"}}},
-		"a follower refuses":  {members: []pipeline.Archive{{BaseError: "no recipient"}, {}}},
-		"all refuse":          {members: []pipeline.Archive{{BaseError: "no recipient"}}, fails: true},
-		"the uploader fails":  {members: []pipeline.Archive{{}, {Uploading: true, BaseError: "denied"}}, fails: true},
-		"another one has won": {members: []pipeline.Archive{{BaseError: "denied"}, {BaseIndex: 9}}, done: true},
+		"pruning fails":       {members: []statuspage.Archive{{Uploading: true, Problem: "cannot prune"}}},
+		"a follower refuses":  {members: []statuspage.Archive{{BaseError: "no recipient"}, {}}},
+		"all refuse":          {members: []statuspage.Archive{{BaseError: "no recipient"}}, fails: true},
+		"the uploader fails":  {members: []statuspage.Archive{{}, {Uploading: true, BaseError: "denied"}}, fails: true},
+		"another one has won": {members: []statuspage.Archive{{BaseError: "denied"}, {BaseIndex: 9}}, done: true},
 	} {
-		var members []pipeline.Member
+		var members []statuspage.Member
 		for _, a := range c.members {
-			members = append(members, pipeline.Member{Health: &pipeline.MemberHealth{Archive: &a}})
+			members = append(members, statuspage.Member{Health: &statuspage.MemberHealth{Archive: &a}})
 		}
 		if done, err := baseOutcome(members, 9); done != c.done || (err != nil) != c.fails {
 			t.Errorf("%s: done %t, error %v", name, done, err)

@@ -8,13 +8,13 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )
 
 // merge returns the view of the first endpoint that has one, with findings about the others.
-func merge(responses []response) *pipeline.Cluster {
+func merge(responses []response) *statuspage.Cluster {
 	i := slices.IndexFunc(responses, func(r response) bool { return r.err == nil })
 	if i < 0 {
 		var failures []string
@@ -27,7 +27,7 @@ func merge(responses []response) *pipeline.Cluster {
 		}
 		list = append(list, condition.If(len(failures) > 0, condition.Unreachable.Bad(
 			"No member has reported the cluster's status: %s", strings.Join(failures, "; ")))...)
-		return &pipeline.Cluster{At: time.Now(), Members: []pipeline.Member{}, Findings: findings.From(list)}
+		return &statuspage.Cluster{At: time.Now(), Members: []statuspage.Member{}, Findings: findings.From(list)}
 	}
 	first := responses[i]
 	c := first.report.Cluster
@@ -69,7 +69,7 @@ func (r response) judge(first response) []condition.Condition {
 	case r.proxy && r.cluster == "":
 		return nil
 	case r.err != nil && r.cluster == "":
-		listed := slices.ContainsFunc(first.report.Cluster.Members, func(m pipeline.Member) bool {
+		listed := slices.ContainsFunc(first.report.Cluster.Members, func(m statuspage.Member) bool {
 			return strings.HasSuffix(m.ClientURL, "://"+r.host)
 		})
 		return condition.If(!listed || !errors.Is(r.err, adminclient.ErrUnsupported), // else etcd without its gateway
@@ -106,8 +106,8 @@ func (r response) separateFrom(other response) bool {
 
 // addOwn replaces what the shown cluster has heard from r's member with that member's own list. It is there even if
 // the peers cannot reach the member, and it may name keys.
-func (r response) addOwn(list []condition.Condition, shown *pipeline.Cluster) []condition.Condition {
-	same := func(f pipeline.Finding) func(condition.Condition) bool {
+func (r response) addOwn(list []condition.Condition, shown *statuspage.Cluster) []condition.Condition {
+	same := func(f statuspage.Finding) func(condition.Condition) bool {
 		return func(c condition.Condition) bool {
 			return c.Kind == f.Kind && strings.TrimSuffix(c.Text, " "+findings.DiskRisk) == f.Text
 		}
@@ -125,7 +125,7 @@ func (r response) addOwn(list []condition.Condition, shown *pipeline.Cluster) []
 		if slices.ContainsFunc(list, same(f)) {
 			continue
 		}
-		if slices.ContainsFunc(shown.Findings, func(s pipeline.Finding) bool { // only the cluster's view shows the risk
+		if slices.ContainsFunc(shown.Findings, func(s statuspage.Finding) bool { // only the cluster's view shows the risk
 			return s.Member == f.Member && s.Kind == f.Kind && s.Runbook == f.Runbook &&
 				strings.HasSuffix(s.Text, findings.DiskRisk)
 		}) {
@@ -136,14 +136,14 @@ func (r response) addOwn(list []condition.Condition, shown *pipeline.Cluster) []
 	return list
 }
 
-func memberOf(c *pipeline.Cluster, id string) *pipeline.Member {
-	if i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == id }); i >= 0 {
+func memberOf(c *statuspage.Cluster, id string) *statuspage.Member {
+	if i := slices.IndexFunc(c.Members, func(m statuspage.Member) bool { return m.ID == id }); i >= 0 {
 		return &c.Members[i]
 	}
 	return nil
 }
 
-func conditionsOf(c *pipeline.Cluster, id string) []pipeline.Finding {
+func conditionsOf(c *statuspage.Cluster, id string) []statuspage.Finding {
 	if m := memberOf(c, id); m != nil && m.Figures != nil {
 		return m.Figures.Conditions
 	}

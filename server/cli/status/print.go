@@ -19,11 +19,11 @@ import (
 	"sluice/internal/text"
 	"sluice/server/diagnosis/advice"
 	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 )
 
 // jsonText encodes c. It also escapes the control characters above ASCII, which encoding/json leaves as they are.
-func jsonText(c *pipeline.Cluster, indent bool) (string, error) {
+func jsonText(c *statuspage.Cluster, indent bool) (string, error) {
 	var plain, out strings.Builder
 	encoder := json.NewEncoder(&plain)
 	if indent {
@@ -45,10 +45,10 @@ func jsonText(c *pipeline.Cluster, indent bool) (string, error) {
 }
 
 // clusterText prints the findings last, so that they stay on the screen.
-func clusterText(c *pipeline.Cluster) string {
+func clusterText(c *statuspage.Cluster) string {
 	var sections []string
 	if len(c.Members) > 0 {
-		members := slices.SortedFunc(slices.Values(c.Members), func(a, b pipeline.Member) int {
+		members := slices.SortedFunc(slices.Values(c.Members), func(a, b statuspage.Member) int {
 			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 		})
 		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
@@ -61,9 +61,9 @@ func clusterText(c *pipeline.Cluster) string {
 	return strings.Join(append(sections, findingsText(c)), "\n")
 }
 
-func heading(c *pipeline.Cluster) string {
+func heading(c *statuspage.Cluster) string {
 	seenBy := c.Self
-	if i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == c.Self }); i >= 0 {
+	if i := slices.IndexFunc(c.Members, func(m statuspage.Member) bool { return m.ID == c.Self }); i >= 0 {
 		seenBy = name(c.Members[i])
 	}
 	text := paragraph("", "", fmt.Sprintf("Cluster %s, term %d, as %s sees it at %s",
@@ -78,13 +78,13 @@ func heading(c *pipeline.Cluster) string {
 	return text
 }
 
-func memberTable(c *pipeline.Cluster, members []pipeline.Member) string {
+func memberTable(c *statuspage.Cluster, members []statuspage.Member) string {
 	rows := [][]string{{"MEMBER", "ID", "ROLE", "STATE", "VERSION", "APPLIED", "UPTIME"}}
 	for _, m := range members {
 		version, applied, uptime := m.Version, "", ""
 		if f := m.Figures; f != nil {
-			version = cmp.Or(version, pipeline.VersionPrefix+f.Version)
-			if m.Reach == pipeline.Live {
+			version = cmp.Or(version, statuspage.VersionPrefix+f.Version)
+			if m.Reach == statuspage.Live {
 				applied = strconv.FormatUint(f.Raft.Applied, 10)
 				uptime = calls.Duration(max(math.Floor(f.Up), 1))
 			}
@@ -94,7 +94,7 @@ func memberTable(c *pipeline.Cluster, members []pipeline.Member) string {
 	return table(rows)
 }
 
-func role(c *pipeline.Cluster, m pipeline.Member) string {
+func role(c *statuspage.Cluster, m statuspage.Member) string {
 	switch {
 	case m.ID == c.Leader:
 		return "leader"
@@ -104,11 +104,11 @@ func role(c *pipeline.Cluster, m pipeline.Member) string {
 	return ""
 }
 
-func state(m pipeline.Member) string {
+func state(m statuspage.Member) string {
 	switch h := m.Health; {
 	case h == nil:
 		return string(m.Reach)
-	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == pipeline.Late || m.Reach == pipeline.Silent):
+	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == statuspage.Late || m.Reach == statuspage.Silent):
 		return "not responding"
 	case (h.State == "healthy" || h.State == "behind") &&
 		m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Refusing != "":
@@ -120,13 +120,13 @@ func state(m pipeline.Member) string {
 	}
 }
 
-func databaseTable(members []pipeline.Member) string {
+func databaseTable(members []statuspage.Member) string {
 	rows := [][]string{{"MEMBER", "DATABASE", "IN USE", "QUOTA", "OF QUOTA", "FULL IN", "COMPACTION"}}
 	for _, m := range members {
-		if m.Figures == nil || m.Reach != pipeline.Live {
+		if m.Figures == nil || m.Reach != statuspage.Live {
 			continue
 		}
-		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &pipeline.Capacity{})
+		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &statuspage.Capacity{})
 		if store.Quota > 0 {
 			quota, share = findings.Bytes(store.Quota), findings.Percent(float64(store.Size)/float64(store.Quota))
 		}
@@ -139,14 +139,14 @@ func databaseTable(members []pipeline.Member) string {
 }
 
 // latencyTable shows the slowest kind of write and the WAL's syncs over the last ten seconds. It is empty without any.
-func latencyTable(members []pipeline.Member) string {
+func latencyTable(members []statuspage.Member) string {
 	rows, measured := [][]string{{"MEMBER", "WRITE P99", "SYNC MEAN", "SYNC P99"}}, false
 	for _, m := range members {
-		if m.Figures == nil || m.Reach != pipeline.Live {
+		if m.Figures == nil || m.Reach != statuspage.Live {
 			continue
 		}
 		var write float64
-		var sync pipeline.Spread
+		var sync statuspage.Spread
 		mean := ""
 		for _, r := range m.Figures.Requests {
 			if clientapi.IsWrite(r.Method) {
@@ -180,8 +180,8 @@ func estimate(micros float64) string {
 }
 
 // quotaTable lists the prefix quotas of the responding member. It is empty without any.
-func quotaTable(c *pipeline.Cluster) string {
-	i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == c.Self && m.Figures != nil })
+func quotaTable(c *statuspage.Cluster) string {
+	i := slices.IndexFunc(c.Members, func(m statuspage.Member) bool { return m.ID == c.Self && m.Figures != nil })
 	if i < 0 || c.Members[i].Figures.Features == nil || len(c.Members[i].Figures.Features.Quotas) == 0 {
 		return ""
 	}
@@ -204,7 +204,7 @@ func quotaTable(c *pipeline.Cluster) string {
 
 // tracesText says what share of its traces each member has exported, unless a finding does. Their numbers can differ,
 // because the member reads its counters for each.
-func tracesText(members []pipeline.Member, found []pipeline.Finding) (out string) {
+func tracesText(members []statuspage.Member, found []statuspage.Finding) (out string) {
 	for _, m := range members {
 		if m.Figures == nil || m.Figures.Features == nil {
 			continue
@@ -212,7 +212,7 @@ func tracesText(members []pipeline.Member, found []pipeline.Finding) (out string
 		// Without one of these faults, a finding about telemetry is about the lost traces.
 		features := m.Figures.Features
 		reported := !features.ExportFailing && !features.LogDropping && slices.ContainsFunc(found,
-			func(f pipeline.Finding) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
+			func(f statuspage.Finding) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
 		if !reported && features.Traces != "" {
 			out += paragraph("", "  ", name(m)+" "+features.Traces)
 		}
@@ -220,7 +220,7 @@ func tracesText(members []pipeline.Member, found []pipeline.Finding) (out string
 	return out
 }
 
-func findingsText(c *pipeline.Cluster) string {
+func findingsText(c *statuspage.Cluster) string {
 	labels := map[condition.Level]string{condition.Info: "NOTICE: ", condition.Warn: "WARNING: "}
 	var blocks []string
 	for _, f := range slices.Concat(c.Notices, c.Findings) {
@@ -246,7 +246,7 @@ func findingsText(c *pipeline.Cluster) string {
 	return out
 }
 
-func name(m pipeline.Member) string { return cmp.Or(m.Name, m.ID) }
+func name(m statuspage.Member) string { return cmp.Or(m.Name, m.ID) }
 
 func paragraph(first, indent, words string) string {
 	return text.Wrap(first, indent, text.Printable(words))

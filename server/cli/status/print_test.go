@@ -6,7 +6,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 )
 
 func TestEachMembersShareOfTracesIsPrintedOnce(t *testing.T) {
@@ -18,9 +18,9 @@ func TestEachMembersShareOfTracesIsPrintedOnce(t *testing.T) {
 		"cannot export its traces. Its log has the reason.":      {ExportFailing: true},
 	} {
 		features.Traces = share
-		f := &pipeline.Figures{Features: &features}
-		out := clusterText(&pipeline.Cluster{
-			Members:  []pipeline.Member{{ID: "1", Name: "m1", Figures: f}, {ID: "2", Name: "m2", Figures: f}},
+		f := &statuspage.Figures{Features: &features}
+		out := clusterText(&statuspage.Cluster{
+			Members:  []statuspage.Member{{ID: "1", Name: "m1", Figures: f}, {ID: "2", Name: "m2", Figures: f}},
 			Findings: findings.From(condition.About("1", "m1", condition.Telemetry.Warn("{member} %s", finding))),
 		})
 		if strings.Count(out, "m1 exported") != 1 || strings.Count(out, "m2 exported") != 1 {

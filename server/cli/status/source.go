@@ -13,7 +13,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )
@@ -57,9 +57,9 @@ func (s *source) close() {
 
 // fetch returns the cluster as the first working endpoint sees it, with findings about the other endpoints. If none
 // works, that is the only finding.
-func (s *source) fetch(ctx context.Context) *pipeline.Cluster {
+func (s *source) fetch(ctx context.Context) *statuspage.Cluster {
 	c := merge(s.askAll(ctx))
-	if slices.ContainsFunc(c.Findings, func(f pipeline.Finding) bool { return f.Kind == condition.OtherCluster }) {
+	if slices.ContainsFunc(c.Findings, func(f statuspage.Finding) bool { return f.Kind == condition.OtherCluster }) {
 		return merge(s.askAll(ctx)) // a restart or a new member between two responses looks like a copy
 	}
 	return c
@@ -71,9 +71,9 @@ const grace, waitMin = 500 * time.Millisecond, 3500 * time.Millisecond
 
 var errTooLate = errors.New("it has not responded, although another endpoint has")
 
-func missesAMember(c *pipeline.Cluster) bool {
+func missesAMember(c *statuspage.Cluster) bool {
 	return c.Leader != "" &&
-		slices.ContainsFunc(c.Findings, func(f pipeline.Finding) bool { return f.Kind == condition.Unreachable })
+		slices.ContainsFunc(c.Findings, func(f statuspage.Finding) bool { return f.Kind == condition.Unreachable })
 }
 
 func (s *source) askAll(ctx context.Context) []response {

@@ -17,7 +17,7 @@ import (
 	"sluice/internal/help"
 	"sluice/internal/sleep"
 	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )
@@ -106,9 +106,9 @@ func (o *options) connect(prompt io.Writer) (*source, error) {
 	return newSource(target, o.Timeout)
 }
 
-func liveFeatures(c *pipeline.Cluster) (features []findings.Features) {
+func liveFeatures(c *statuspage.Cluster) (features []findings.Features) {
 	for _, m := range c.Members {
-		if m.Reach == pipeline.Live && m.Figures != nil && m.Figures.Features != nil {
+		if m.Reach == statuspage.Live && m.Figures != nil && m.Figures.Features != nil {
 			features = append(features, *m.Figures.Features)
 		}
 	}
@@ -132,7 +132,7 @@ func (o *options) show(ctx context.Context, from *source, out io.Writer) (health
 	}
 }
 
-func (o *options) print(out io.Writer, c *pipeline.Cluster) (err error) {
+func (o *options) print(out io.Writer, c *statuspage.Cluster) (err error) {
 	var text string
 	switch file, isFile := out.(*os.File); {
 	case o.Output == "json":

@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	"sluice/server/admin"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit/slow"
 )
 
@@ -23,9 +23,9 @@ func serve(t *testing.T, handler http.HandlerFunc) string {
 }
 
 // member serves the clusters that next returns.
-func member(t *testing.T, next func() *pipeline.Cluster) string {
+func member(t *testing.T, next func() *statuspage.Cluster) string {
 	t.Helper()
-	return reporter(t, func() admin.Cluster { return admin.Cluster{Report: pipeline.Report{Cluster: next()}} })
+	return reporter(t, func() admin.Cluster { return admin.Cluster{Report: statuspage.Report{Cluster: next()}} })
 }
 
 func reporter(t *testing.T, next func() admin.Cluster) string {
@@ -43,9 +43,9 @@ func reporter(t *testing.T, next func() admin.Cluster) string {
 	})
 }
 
-func single(name string) *pipeline.Cluster {
-	return &pipeline.Cluster{Self: "1", Leader: "1", Members: []pipeline.Member{
-		{ID: "1", Name: name, Reach: pipeline.Live, Figures: &pipeline.Figures{}},
+func single(name string) *statuspage.Cluster {
+	return &statuspage.Cluster{Self: "1", Leader: "1", Members: []statuspage.Member{
+		{ID: "1", Name: name, Reach: statuspage.Live, Figures: &statuspage.Figures{}},
 	}}
 }
 
@@ -56,10 +56,10 @@ func run(ctx context.Context, args ...string) (code int, output string) {
 
 func TestNamesCannotControlTheTerminal(t *testing.T) {
 	const name = "a\x1b[2J\u009b\n\t\u202e\U000e0001b"
-	url := member(t, func() *pipeline.Cluster {
+	url := member(t, func() *statuspage.Cluster {
 		c := single(name)
 		c.Members[0].ClientURL, c.Members[0].Version = name, name
-		c.Members[0].Figures.AlarmMembers = []pipeline.Alarm{{Type: "NOSPACE", Member: "1"}}
+		c.Members[0].Figures.AlarmMembers = []statuspage.Alarm{{Type: "NOSPACE", Member: "1"}}
 		return c
 	})
 	for _, form := range []string{"table", "json"} {
@@ -67,7 +67,7 @@ func TestNamesCannotControlTheTerminal(t *testing.T) {
 		if code != 1 || strings.ContainsFunc(out, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
 			t.Errorf("%s: exit status %d: %q", form, code, out)
 		}
-		var c pipeline.Cluster
+		var c statuspage.Cluster
 		if form == "json" && (json.Unmarshal([]byte(out), &c) != nil || c.Members[0].Name != name) {
 			t.Errorf("the name is not preserved: %s", out)
 		}
@@ -78,9 +78,9 @@ func TestAnEndpointThatHangsIsAFindingAndEtcdIsNot(t *testing.T) {
 	slow.Test(t)
 	hanging := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	etcd := serve(t, http.NotFound)
-	good := member(t, func() *pipeline.Cluster {
+	good := member(t, func() *statuspage.Cluster {
 		c := single("m1")
-		c.Members = append(c.Members, pipeline.Member{ID: "2", Reach: pipeline.Foreign, ClientURL: etcd})
+		c.Members = append(c.Members, statuspage.Member{ID: "2", Reach: statuspage.Foreign, ClientURL: etcd})
 		return c
 	})
 	code, out := run(t.Context(), "--timeout", "1m", "--endpoint", etcd+","+good)
@@ -125,7 +125,7 @@ func TestWatchOutlastsAFailure(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	var requests atomic.Int32
-	url := member(t, func() *pipeline.Cluster {
+	url := member(t, func() *statuspage.Cluster {
 		if requests.Add(1) == 1 {
 			return nil
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"sluice/internal/connflags"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
 )
 
@@ -85,7 +85,7 @@ func (c *Client) named(ctx context.Context, writes bool) *Member {
 		return m
 	}
 	if cluster, err := c.conn.Cluster(ctx); err == nil && !cluster.Auth {
-		if route, err := c.routeTo(&pipeline.Member{ID: cluster.Cluster.Self, Reach: pipeline.Live}, cluster); err == nil {
+		if route, err := c.routeTo(&statuspage.Member{ID: cluster.Cluster.Self, Reach: statuspage.Live}, cluster); err == nil {
 			m.route = route
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/admin"
 	"sluice/server/diagnosis/advice"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
 )
 
@@ -23,7 +23,7 @@ import (
 type Advice = advice.Advice
 
 // Mark is a reading of all members' meters.
-type Mark struct{ report pipeline.Report }
+type Mark struct{ report statuspage.Report }
 
 // Mark reads the meters, for a later AdviseSince.
 func (c *Client) Mark(ctx context.Context) (Mark, error) {
@@ -45,7 +45,7 @@ func (c *Client) AdviseSince(ctx context.Context, mark Mark) (Advice, error) {
 	}
 	// Over a socket, this command has not needed the credentials that other members' client URLs require.
 	root := cluster.Auth && (!c.conn.Used.Socket || c.conn.Target.User != "" || c.conn.Target.Token != "")
-	return cluster.WithCommands(cluster.Advise(mark.report), c.flags(), func(member *pipeline.Tuning) bool {
+	return cluster.WithCommands(cluster.Advise(mark.report), c.flags(), func(member *statuspage.Tuning) bool {
 		_, local := admin.LocalSocket(member)
 		return root || local
 	}), nil
@@ -84,18 +84,18 @@ func (c *Client) Members(ctx context.Context) ([]*Member, error) {
 	return members, nil
 }
 
-func (c *Client) routeTo(m *pipeline.Member, cluster *admin.Cluster) (*adminclient.Route, error) {
+func (c *Client) routeTo(m *statuspage.Member, cluster *admin.Cluster) (*adminclient.Route, error) {
 	self := m.ID == cluster.Cluster.Self
 	if self && c.conn.Used.Socket {
 		return c.conn.Used, nil
 	}
-	tuning := &pipeline.Tuning{Instance: adminclient.UnknownInstance}
+	tuning := &statuspage.Tuning{Instance: adminclient.UnknownInstance}
 	switch {
 	case cluster.Tuning[m.ID] != nil:
 		tuning = cluster.Tuning[m.ID]
-	case m.Reach == pipeline.Foreign:
+	case m.Reach == statuspage.Foreign:
 		return nil, fmt.Errorf("it is not connected, or tuning is %w", ErrUnsupported)
-	case m.Reach != pipeline.Live:
+	case m.Reach != statuspage.Live:
 		return nil, fmt.Errorf("it is down or cut off from the cluster (%s)", m.Why)
 	}
 	if path, found := admin.LocalSocket(tuning); found {

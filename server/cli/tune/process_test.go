@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"sluice/bench/process"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -64,11 +64,11 @@ func advise(t *testing.T, args ...string) (a Advice) {
 
 func pageAdvice(t *testing.T, d *process.Daemon) Advice {
 	t.Helper()
-	page, err := d.Page(t.Context(), pipeline.JSONPath)
+	page, err := d.Page(t.Context(), statuspage.JSONPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var cluster pipeline.Cluster
+	var cluster statuspage.Cluster
 	if err := errors.Join(json.NewDecoder(page).Decode(&cluster), page.Close()); err != nil {
 		t.Fatal(err)
 	}

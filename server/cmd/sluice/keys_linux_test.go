@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jsonkeys"
 	"sluice/tests/testkit/longtest"
@@ -44,7 +44,7 @@ const (
 func (r resultType) keys(t *testing.T) []string {
 	t.Helper()
 	if r == statusResult {
-		return jsonkeys.OfType[pipeline.Cluster]()
+		return jsonkeys.OfType[statuspage.Cluster]()
 	}
 	text, err := os.ReadFile("../../../bench/internal/measure/testdata/" + string(r) + ".keys")
 	testkit.Check(t, err)

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 	"testing"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit/trials"
 )
 
@@ -17,11 +17,11 @@ var rewrite = flag.Bool("rewrite", false, "update testdata/answers.txt")
 func TestRecordedTrialsKeepTheirAdvice(t *testing.T) {
 	var lines []string
 	for _, trial := range trials.Recorded(t) {
-		var report pipeline.Report
+		var report statuspage.Report
 		if err := json.Unmarshal(trial.Report, &report); err != nil {
 			t.Fatal(err)
 		}
-		a := report.Advise(pipeline.Report{}).WithCommand(nil)
+		a := report.Advise(statuspage.Report{}).WithCommand(nil)
 		whole, err := json.Marshal(a)
 		if err != nil {
 			t.Fatal(err)

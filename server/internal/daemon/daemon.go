@@ -26,7 +26,7 @@ import (
 	"sluice/runtime/workers/compactor"
 	"sluice/server/admin"
 	"sluice/server/config"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/daemon/elsewhere"
 	"sluice/server/internal/daemon/joining"
@@ -67,7 +67,7 @@ type Daemon struct {
 	clients        *rpc.Server
 	local          *grpc.ClientConn // from the JSON gateway to the gRPC services
 	web            *web.Web
-	pipeline       *pipeline.Pipeline
+	pipeline       *statuspage.Pipeline
 	handler        http.Handler // of the client URLs
 	endpoints      []*transport.Endpoint
 	peers          []*httpServer

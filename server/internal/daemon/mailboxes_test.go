@@ -70,7 +70,7 @@ func TestEveryMailboxWithASizeInBytesCountsTowardsTheMemoryLimit(t *testing.T) {
 }
 
 func TestEveryMailboxBelongsToAStageOnThePage(t *testing.T) {
-	const path = "server/diagnosis/pipeline/page/words.js"
+	const path = "server/diagnosis/statuspage/page/words.js"
 	words, err := os.ReadFile(repository + "/" + path)
 	must(t, err)
 	_, stages := startWithEveryMetric(t).metrics.Flow()

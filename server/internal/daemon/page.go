@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/caller"
 )
 
@@ -19,7 +19,7 @@ func (d *Daemon) pipelinePage() http.Handler {
 		if reason := d.noLoginReason(r); reason != "" && w.Header().Get(noLoginHeader) == "" {
 			w.Header().Set(noLoginHeader, reason)
 		}
-		if r.URL.Path == pipeline.JSONPath {
+		if r.URL.Path == statuspage.JSONPath {
 			data.ServeHTTP(w, r)
 		} else {
 			page.ServeHTTP(w, r)
@@ -47,7 +47,7 @@ func (d *Daemon) metricsPages() http.Handler {
 	pages, withPage := d.roles().HTTP(d.web.Metrics()), d.cfg.Bool("metrics-page")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case r.URL.Path != "/" && !strings.HasPrefix(r.URL.Path, pipeline.PagePath):
+		case r.URL.Path != "/" && !strings.HasPrefix(r.URL.Path, statuspage.PagePath):
 			pages.ServeHTTP(w, r)
 		case withPage:
 			w.Header().Set(noLoginHeader, "A metrics URL has no login: open the page on a client URL.")

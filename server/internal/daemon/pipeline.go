@@ -13,7 +13,7 @@ import (
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/config"
-	"sluice/server/diagnosis/pipeline"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/redact"
 	"sluice/stages/replicate/peer"
 )
@@ -22,8 +22,8 @@ import (
 const pipelineCall = "pipeline"
 
 // newPipeline creates the pipeline page and serves this member's statistics to peers.
-func (d *Daemon) newPipeline() *pipeline.Pipeline {
-	p := pipeline.New(pipeline.Config{
+func (d *Daemon) newPipeline() *statuspage.Pipeline {
+	p := statuspage.New(statuspage.Config{
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState, Health: d.pipelineHealth, Build: config.BuildID(),
 		Settings: d.settings, Instance: d.instance, TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.process,
@@ -33,7 +33,7 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 		Ask: func(ctx context.Context, id uint64) ([]byte, error) {
 			response, err := d.transport.Call(ctx, id, pipelineCall, nil)
 			if errors.Is(err, peer.ErrNotSluice) {
-				return nil, pipeline.ErrForeign
+				return nil, statuspage.ErrForeign
 			} else if err == nil {
 				d.member.RefreshHealth(ctx, id)
 			}
@@ -57,11 +57,11 @@ func (d *Daemon) adminCluster(ctx context.Context) admin.Cluster {
 }
 
 // knownMembers lists the cluster members, sorted by name.
-func (d *Daemon) knownMembers() []pipeline.Known {
-	var known []pipeline.Known
+func (d *Daemon) knownMembers() []statuspage.Known {
+	var known []statuspage.Known
 	links := d.transport.Status()
 	for _, m := range d.member.Tables().Members.List() {
-		k := pipeline.Known{ID: m.ID, Name: m.Name, Learner: m.IsLearner, PeerURL: redact.Text(strings.Join(m.PeerURLs, ","))}
+		k := statuspage.Known{ID: m.ID, Name: m.Name, Learner: m.IsLearner, PeerURL: redact.Text(strings.Join(m.PeerURLs, ","))}
 		if len(m.ClientURLs) > 0 {
 			k.ClientURL = redact.Text(m.ClientURLs[0])
 		}
@@ -74,16 +74,16 @@ func (d *Daemon) knownMembers() []pipeline.Known {
 		}
 		known = append(known, k)
 	}
-	slices.SortFunc(known, func(a, b pipeline.Known) int {
+	slices.SortFunc(known, func(a, b statuspage.Known) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	return known
 }
 
 // pipelineState returns the part of the page's data that does not come from metrics.
-func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
+func (d *Daemon) pipelineState(clients, slow int) statuspage.State {
 	m := memberAdapter{d.member}
-	st := pipeline.State{Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms(), Memory: new(d.memoryUsage())}
+	st := statuspage.State{Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms(), Memory: new(d.memoryUsage())}
 	st.Slow = d.tracer.Slow()
 	st.Slow = st.Slow[:min(len(st.Slow), slow)]
 	st.Raft.Commit, st.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()
@@ -97,7 +97,7 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 	size, inUse, quota := d.member.DBSize()
 	st.Store.Size, st.Store.InUse, st.Store.Quota = size, inUse, max(quota, 0)
 	for _, c := range d.clients.HeaviestClients(clients) {
-		st.Clients = append(st.Clients, pipeline.Client{
+		st.Clients = append(st.Clients, statuspage.Client{
 			Host: c.Host, User: c.User, Requests: c.Requests, Received: c.Received, Sent: c.Sent,
 		})
 	}
@@ -105,28 +105,28 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 }
 
 // pipelineHealth returns the health of the cluster and its members.
-func (d *Daemon) pipelineHealth() (pipeline.Health, map[uint64]pipeline.MemberHealth) {
-	h, members := d.member.Health(), map[uint64]pipeline.MemberHealth{}
+func (d *Daemon) pipelineHealth() (statuspage.Health, map[uint64]statuspage.MemberHealth) {
+	h, members := d.member.Health(), map[uint64]statuspage.MemberHealth{}
 	for id, m := range h.Members {
-		out := pipeline.MemberHealth{
+		out := statuspage.MemberHealth{
 			Role: m.Role, State: string(m.State), Mismatch: m.Mismatch, Defragmenting: m.Defragmenting,
 			DefragPostponed: m.DefragPostponed, CompactedEarly: m.CompactedEarly,
 		}
 		if m.Scrub != nil {
-			out.Scrub = &pipeline.Job{Interval: m.Scrub.Interval.Seconds(), Last: m.Scrub.Last}
+			out.Scrub = &statuspage.Job{Interval: m.Scrub.Interval.Seconds(), Last: m.Scrub.Last}
 		}
 		if m.Backup != nil {
-			out.Backup = &pipeline.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last, Error: m.Backup.Error}
+			out.Backup = &statuspage.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last, Error: m.Backup.Error}
 		}
 		if a := m.Archive; a != nil {
-			out.Archive = &pipeline.Archive{
+			out.Archive = &statuspage.Archive{
 				History: a.History, Uploading: a.Uploading, Lag: a.Lag.Seconds(), Error: a.Error,
 				Problem: a.Problem, GapBefore: a.GapBefore, BaseIndex: a.Base, BaseError: a.BaseError,
 			}
 		}
 		members[id] = out
 	}
-	return pipeline.Health{
+	return statuspage.Health{
 		Voters: h.Voters, Live: h.Live, Unknown: h.Unknown, FailuresTolerated: h.FailuresTolerated,
 	}, members
 }
@@ -137,8 +137,8 @@ var raftStates = map[raft.StateType]string{
 	raft.StatePreCandidate: "pre-candidate",
 }
 
-func raftStats(st raft.Status) pipeline.Raft {
-	out := pipeline.Raft{State: raftStates[st.RaftState], Term: st.GetTerm()}
+func raftStats(st raft.Status) statuspage.Raft {
+	out := statuspage.Raft{State: raftStates[st.RaftState], Term: st.GetTerm()}
 	if st.Lead != 0 {
 		out.Leader = text.Hex(st.Lead)
 	}
@@ -149,8 +149,8 @@ func raftStats(st raft.Status) pipeline.Raft {
 		}
 		lag := last - min(p.Match, last)
 		out.Progress = append(out.Progress,
-			pipeline.Progress{ID: text.Hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
+			statuspage.Progress{ID: text.Hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
 	}
-	slices.SortFunc(out.Progress, func(a, b pipeline.Progress) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(out.Progress, func(a, b statuspage.Progress) int { return strings.Compare(a.ID, b.ID) })
 	return out
 }

@@ -1,4 +1,4 @@
-// Package forward is the verb "gateway" of the daemon's program: it forwards TCP connections to the endpoints of an
+// Package gateway is the verb "gateway" of the daemon's program: it forwards TCP connections to the endpoints of an
 // etcd cluster, without a look at what they carry, so that clients need one address on their own machine.
 //
 // Connections go to the endpoints in rotation, skipping any that does not respond. When none responds, a connection
@@ -6,7 +6,7 @@
 // connections that find no other.
 //
 // Rule: contract/operations.md section 1.8.
-package forward
+package gateway
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-// Package pipeline shows what goes on in a cluster: the figures of each member's stages and mailboxes, as JSON for
+// Package statuspage shows what goes on in a cluster: the figures of each member's stages and mailboxes, as JSON for
 // scripts and as a page for people.
 //
 // Owns:       the newest readings of this member's meters, a second apart; the page.
@@ -22,4 +22,4 @@
 // Only Report names keys, in quotas and conditions. It is not served on the metrics URLs.
 //
 // Rule: design.md section 6.
-package pipeline
+package statuspage
