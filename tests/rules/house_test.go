@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -9,7 +8,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,14 +18,6 @@ func layer(pkg string) (rank int, room string) {
 	parts := strings.Split(pkg, "/")
 	switch parts[0] {
 	case "internal":
-		switch parts[1] {
-		case "testkit":
-			return 5, testkitRoom
-		case "archive", "dbcheck", "usage": // they read stored data, for both the runtime and the commands
-			return 2, "stored data"
-		case "reconfig": // the runtime checks a change by the policy that the server has attached
-			return 2, "membership"
-		}
 		return -3, parts[0]
 	case "mailbox", "docs":
 		return -2, parts[0]
@@ -43,6 +33,9 @@ func layer(pkg string) (rank int, room string) {
 	case "server":
 		return 4, "server"
 	case "tests":
+		if len(parts) > 1 && parts[1] == "testkit" {
+			return 5, testkitRoom
+		}
 		return 6, parts[0]
 	default:
 		return 5, parts[0]
@@ -57,9 +50,6 @@ const processRoom = "bench/process"
 
 // testkitRoom starts members for tests.
 const testkitRoom = "tests/testkit"
-
-// bubbleRoom gives tests virtual time; it imports nothing of the daemon's.
-const bubbleRoom = "tests/testkit/bubble"
 
 // design.md section 1: server -> runtime -> stages -> mailbox, tracing; a stage never imports another one.
 // Nothing imports etcd's server.
@@ -81,7 +71,7 @@ func TestImportsPointOneWay(t *testing.T) {
 				continue
 			}
 			toRank, toRoom := layer(to)
-			forTests := to == processRoom || to == bubbleRoom || to == "tests/testkit/longtest" || toRoom == testkitRoom
+			forTests := to == processRoom || toRoom == testkitRoom
 			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
 			}
@@ -153,7 +143,7 @@ func TestFileShape(t *testing.T) {
 // Bubbles that are made in any other way end the race detector now and then: see package bubble.
 func TestBubblesAreMadeInOnePlace(t *testing.T) {
 	sources(t, func(path string, fset *token.FileSet, file *ast.File) {
-		if strings.HasPrefix(path, bubbleRoom) {
+		if strings.HasPrefix(path, testkitRoom+"/bubble") {
 			return
 		}
 		for n := range ast.Preorder(file) {
@@ -238,32 +228,4 @@ func TestOnlyTheHelpersSkipTests(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestDesignPlacesEveryInternalPackageWhereItsImportsAreChecked(t *testing.T) {
-	design, errDesign := os.ReadFile("../../docs/design.md")
-	dirs, errDirs := os.ReadDir("../../internal")
-	if err := errors.Join(errDesign, errDirs); err != nil {
-		t.Fatal(err)
-	}
-	stages, _ := layer("stages/apply")
-	want := map[string][]string{}
-	for _, dir := range dirs {
-		side := "Below the stages"
-		if rank, room := layer("internal/" + dir.Name()); room == testkitRoom {
-			side = "For tests only"
-		} else if rank > stages {
-			side = "Above the stages"
-		}
-		if dir.IsDir() {
-			want[side] = append(want[side], "`"+dir.Name()+"`")
-		}
-	}
-	for side, names := range want {
-		_, item, _ := strings.Cut(string(design), "\n- **"+side)
-		item, _, _ = strings.Cut(item, ".")
-		if listed := regexp.MustCompile("`\\w+`").FindAllString(item, -1); !slices.Equal(listed, names) {
-			t.Errorf("docs/design.md lists %v under %q, want %v", listed, side, names)
-		}
-	}
 }

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"sluice/internal/etcdversion"
+	own "sluice/internal/version"
 	"sluice/server/config"
 	"sluice/stages/apply/members"
 )
@@ -26,7 +26,7 @@ const knownFile = "testdata/descriptors.txt"
 const places = `Sluice's codecs skip unknown fields, so a mixed cluster could diverge. Port each change to:
   stages/wire               the codecs of requests, records and Raft messages, and their fuzzers' seeds
   server/rpc                call.go for watches and renewals, validate.go, and kv.go for a method
-  stages/apply              the effect and the response; raise internal/applyversion if an effect changes
+  stages/apply              the effect and the response; raise version.Apply if an effect changes
   stages/watch              the encoding of events and watch responses
   server/proxy/ops.go       which rebuilds requests field by field
 Then run this test with -rewrite. go doc ./tests/upstream has the steps.`
@@ -145,8 +145,8 @@ func TestNoLogEntryNeedsMoreThanEtcd36(t *testing.T) {
 }
 
 func TestReportedAndStoredVersionsAreThoseOfEtcdsModules(t *testing.T) {
-	minor := fmt.Sprintf("%d.%d.", etcdversion.Major, etcdversion.Minor)
+	minor := fmt.Sprintf("%d.%d.", own.EtcdMajor, own.EtcdMinor)
 	if !strings.HasPrefix(config.Version, minor) || !strings.HasPrefix(version.Version, minor) {
-		t.Errorf("etcdversion has %sx, config.Version %s, and etcd's API %s", minor, config.Version, version.Version)
+		t.Errorf("internal/version has %sx, config.Version %s, and etcd's API %s", minor, config.Version, version.Version)
 	}
 }

@@ -6,11 +6,11 @@ package announce
 import (
 	"time"
 
-	"sluice/internal/applyversion"
+	"sluice/internal/version"
 )
 
 // ApplyVersion identifies the effect of log entries on the store.
-const ApplyVersion = applyversion.Current
+const ApplyVersion = version.Apply
 
 // Role says what a member is meant to become while it is a learner.
 type Role string

@@ -106,7 +106,7 @@ func TestApplyVersionChangesWithTheEffectOfEntries(t *testing.T) {
 		}
 	}
 	if got := fmt.Sprintf("%.8x", hash.Sum(nil)); got != effectDigests[announce.ApplyVersion] {
-		t.Errorf("the effect of an entry, or its digest, has changed: increase applyversion.Current and add %q "+
+		t.Errorf("the effect of an entry, or its digest, has changed: increase version.Apply and add %q "+
 			"to effectDigests. Otherwise older members would fence upgraded ones.", got)
 	}
 }

@@ -38,7 +38,7 @@ func TestEveryMailboxIsTunedByItsNameOrExplained(t *testing.T) {
 			t.Fatalf("the metrics lack the mailbox %s: %v", name, boxes)
 		}
 	}
-	manual, err := os.ReadFile("../../docs/tuning.md")
+	manual, err := os.ReadFile("../../../docs/tuning.md")
 	testkit.Check(t, err)
 	size := 100
 	for box := range boxes {

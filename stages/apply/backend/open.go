@@ -15,16 +15,16 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
-	"sluice/internal/etcdversion"
 	"sluice/internal/meter"
 	"sluice/internal/progress"
+	"sluice/internal/version"
 	"sluice/mailbox"
 	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/tracing"
 )
 
 // The newest storage version that this program reads (contract/disk-and-peer.md 6.3).
-const storageMajor, storageMinor = etcdversion.Major, etcdversion.Minor
+const storageMajor, storageMinor = version.EtcdMajor, version.EtcdMinor
 
 var metaStorageVersion = []byte("storageVersion")
 

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/internal/etcdversion"
+	"sluice/internal/version"
 	"sluice/runtime/offline/archive/format"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
@@ -44,7 +44,7 @@ func openMachine(
 	if err != nil {
 		return nil, err
 	}
-	version := members.Version{Major: etcdversion.Major, Minor: etcdversion.Minor}
+	version := members.Version{Major: version.EtcdMajor, Minor: version.EtcdMinor}
 	stage, err := apply.New(apply.Config{
 		Backend: db, ServerVersion: version, LearnersMax: math.MaxInt32,
 		LeaseTTLMin: leaseTTLMin, Awaited: func(uint64) bool { return false },

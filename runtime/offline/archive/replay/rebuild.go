@@ -10,8 +10,8 @@ import (
 	"path"
 	"time"
 
-	"sluice/internal/applyversion"
 	"sluice/internal/progress"
+	"sluice/internal/version"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/dbcheck"
 )
@@ -101,9 +101,9 @@ type run struct {
 // is unusable.
 func (h *history) rebuildFrom(ctx context.Context, r run) (point format.Point, err error) {
 	base := h.bases[r.base]
-	if v := base.ApplyVersion; v != applyversion.Current {
+	if v := base.ApplyVersion; v != version.Apply {
 		return point, fmt.Errorf("the chain from %s has apply version %d and this release has %d: "+
-			"use the release that wrote it", describe(base.Point), v, applyversion.Current)
+			"use the release that wrote it", describe(base.Point), v, version.Apply)
 	}
 	f, err := os.OpenFile(r.file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
