@@ -169,7 +169,7 @@ func TestFormOfNumbersAfterARestore(t *testing.T) {
 	data, err := io.ReadAll(snapshot)
 	path := filepath.Join(t.TempDir(), "saved.db")
 	succeeds(t)(nil, errors.Join(err, snapshot.Close(), os.WriteFile(path, data, 0o600)))
-	got := &party{Daemon: sluice(t, "--initial-cluster-state=auto", "--initial-restore="+path)}
+	got := &party{Daemon: sluice(t, "--initial-cluster-state=auto", "--initial-restore="+path, "--cors=*")}
 	start(t, got.Daemon)
 	if revision := attach(t, got.Daemon).get(t, "k").Header.Revision; revision <= 1 {
 		t.Fatalf("the restore has left the revision at %d", revision)

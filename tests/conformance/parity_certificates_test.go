@@ -435,6 +435,9 @@ func (k *certificateKinds) compare(t *testing.T, set tlsFlagSet) {
 				want[connection] = "gRPC " + want["gRPC"]
 				same = (have[connection] == "200") == (want["gRPC"] == "200 0")
 			}
+			if connection == "dialled peer" && kind == "revoked" && set.peer.has("crl") { // etcd dials it all the same
+				same = have[connection] == "refused"
+			}
 			if !same && !set.excuses(connection, want[connection], have[connection]) {
 				t.Errorf("%s, certificate %q: etcd %q, sluice %q", connection, kind, want[connection], have[connection])
 			}

@@ -123,7 +123,7 @@ func (s *party) overTLS(ctx context.Context, c tlsCall) (a tlsAnswer) {
 // What a client offers in its handshake, and what it then speaks, over TLS.
 func TestParityTLS(t *testing.T) {
 	t.Parallel()
-	p := &pair{&party{Daemon: etcd(t)}, &party{Daemon: sluice(t)}}
+	p := &pair{&party{Daemon: etcd(t)}, &party{Daemon: sluice(t, "--cors=*")}}
 	var wg sync.WaitGroup
 	for _, s := range []*party{p.ref, p.got} {
 		wg.Go(func() { secured(t, s) })

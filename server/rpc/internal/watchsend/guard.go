@@ -57,6 +57,8 @@ func FirstKey(key []byte) []byte {
 // Apply publishes a table before any later event, so no event written after a revocation passes. As after a
 // compaction, a cancelled watcher keeps its ID until the client cancels it too.
 type guard struct {
+	announce sync.Once // sets RecheckHeader
+
 	sweeping atomic.Bool // a sweep is waiting for sending
 	// goClient says that the client is etcd's Go client, which reports the reason for a refused create, but not for a
 	// cancellation. So if no watcher is left that it would disturb, the stream ends with errReopen instead.
@@ -211,7 +213,6 @@ type guardedStreams struct {
 
 // addGuarded includes w in the sweeps.
 func (s *Senders) addGuarded(w *Stream) {
-	_ = w.ss.SetHeader(metadata.Pairs(RecheckHeader, "true")) // fails only if the stream has ended
 	all := &s.guarded
 	all.start.Do(func() {
 		all.streams = make(map[*Stream]struct{})
@@ -267,6 +268,8 @@ func (w *Stream) sweep() {
 
 // sendPermitted is send for a guarded stream. The caller holds guard.sending.
 func (w *Stream) sendPermitted(b *batch) error {
+	// Not at the stream's start: as in etcd, an error before the first response must arrive without headers.
+	w.guard.announce.Do(func() { _ = w.ss.SetHeader(metadata.Pairs(RecheckHeader, "true")) })
 	taken := b.msgs
 	permitted, err := w.guard.filter(w.s.cfg.Auth(), taken, b.permitted[:0])
 	if err == nil && len(permitted) > 0 {
