@@ -88,7 +88,7 @@ func TestHTTPAsEtcd(t *testing.T) {
 		<-drained
 		_ = reference.Wait() // killed
 	}()
-	p := launch(t, t.TempDir(), nil, "http")
+	p := launch(t, t.TempDir(), nil, "http", "--cors=*") // etcd's default
 	p.await("successfully notified init daemon")
 	select {
 	case <-ready:

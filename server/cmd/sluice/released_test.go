@@ -62,8 +62,7 @@ func TestEveryFlagOfTheLatestReleaseStillParses(t *testing.T) {
 	released, current := need.LatestRelease(t), testkit.Sluice(t)
 	for _, command := range []string{
 		"", "tune", "status", "usage", "history", "revert", "doctor", "restore", "archive", "gateway start",
-		"grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local", "bench compare",
-		"bench check", "bench shapes", "bench scale",
+		"grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local",
 	} {
 		words := strings.Fields(command)
 		_, help, _ := execute(t, released, append(words, "--help")...)

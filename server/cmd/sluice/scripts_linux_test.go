@@ -172,8 +172,7 @@ var wrongScripts = []script{
 	{in: wrong, run: "sluice gateway start --wrong", want: "1"},
 	{in: wrong, run: "sluice grpc-proxy start --wrong", want: "1"},
 	wrongBench("local"), wrongBench("bench"), wrongBench("bench stages"), wrongBench("bench sweep"),
-	wrongBench("bench local"), wrongBench("bench compare"), wrongBench("bench interference"), wrongBench("bench check"),
-	wrongBench("bench shapes"), wrongBench("bench scale"),
+	wrongBench("bench local"),
 }
 
 func wrongBench(command string) script {
@@ -235,9 +234,6 @@ var restartScripts = []script{
 		want: "0 [/a/b/2 /c]", long: true},
 }
 
-// needCheckout are the commands that build etcd and then measure for minutes. They start their own members.
-var needCheckout = []string{"bench compare", "bench interference", "bench check", "bench shapes", "bench scale"}
-
 func TestScriptsCoverEveryCommandInEveryState(t *testing.T) {
 	commands := []string{"-", "help", "version"} // a member starts with a flag
 	for _, c := range cli.Describe(extra...).Commands {
@@ -257,7 +253,7 @@ func TestScriptsCoverEveryCommandInEveryState(t *testing.T) {
 			}
 		}
 		for name, states := range map[string]state{"idle": idle, "down": down, "empty": empty, "wrong": wrong} {
-			if covered&states == 0 && (states == wrong || !slices.Contains(needCheckout, command)) {
+			if covered&states == 0 {
 				t.Errorf("no script runs sluice %s in the state %s", command, name)
 			}
 		}
