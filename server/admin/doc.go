@@ -1,13 +1,13 @@
-// Package admin is how settings are seen and changed while the member runs: GET and PUT on /admin/settings.
-// DELETE there forgets saved values.
-// GET on /admin/cluster lists all members with their meters, for sluice tune --cluster and --advise.
-// GET on /admin/usage lists keys, bytes and writes by prefix, for sluice usage and /pipeline.
+// Package admin serves the admin API, which shows and changes the settings of a running member.
 //
-// Owns:       the unix socket, its runtime directory, and the link to it in the data directory.
-// Receives:   requests over the socket, from whoever the file system lets in; and over the client URLs, from root
+// GET and PUT on /admin/settings read and change settings, and DELETE removes saved values. GET on /admin/cluster lists
+// all members with their metrics, for sluice tune --cluster and --advise. GET on /admin/usage lists keys, bytes and
+// writes by prefix, for sluice usage and /pipeline.
 //
-//	when authentication is enabled. Without it a client may look, and change nothing.
-//
-// Emits:      changes to the registry of settings, with who asked for them.
-// Invariants: a page of another origin is refused whatever it asks. A request is carried out as a whole or not at all.
+//   - Owns: the unix socket, its runtime directory, and the link to it in the data directory.
+//   - Receives: requests over the socket, from any user that the file permissions admit; and over the client URLs, from
+//     root when authentication is enabled. Without authentication, a client can read but not change anything.
+//   - Emits: changes to the registry of settings, with the identity of the caller.
+//   - Invariants: every request from a page of another origin is refused. A request takes effect completely or not at
+//     all.
 package admin

@@ -1,43 +1,49 @@
-// Package h2 is a gRPC server over HTTP/2 of our own: what grpc-go's server does, for a fraction of its work.
+// Package h2 is a gRPC server with its own HTTP/2 implementation. It does what grpc-go's server does, at a fraction of
+// the cost.
 //
-// Owns:       the frames, header compression, flow control and calls of each connection; the goroutines of
+//   - Owns: the frames, header compression, flow control and calls of each connection; the goroutines of unary
+//     handlers.
+//   - Receives: connections that have completed their handshake, and their requests.
+//   - Emits: calls to the handlers of the registered services, with grpc's own types; responses to clients.
+//   - Invariants: a connection's frames are written in the order of their creation, by one goroutine at a time. A
+//     buffer from a codec or a pool is freed exactly once. The reading goroutine waits for a write only if the client
+//     sends faster than it reads. A call that waits for its client's window delays no other call.
+//   - When full: a client's requests wait in its window until the handler takes them. A handler's messages wait in the
+//     call's own queue, and SendMsg blocks, until they fit in the client's window and the connection has less than
+//     outBytesMax of pending output. Calls above the limit are refused. A connection is not read while more than
+//     outBytesMax of small frames are pending, or more than orphansMax of its cancelled calls still run. A
+//     RequestBudget makes large requests and writes wait.
+//   - Restart: holds nothing durable.
 //
-//	unary handlers.
+// If a connection has a handler for requests other than gRPC, they are served as net/http serves them (web.go).
 //
-// Receives:   connections, whose handshake is over; their requests.
-// Emits:      calls of the registered services' handlers, by grpc's own types; answers to clients.
-// Invariants: the frames of a connection are written in the order in which they were made, by one goroutine
+// One mutex guards all the state of a connection that goroutines other than its reader use. Nothing blocks while it is
+// held.
 //
-//	at a time. A buffer that a codec or a pool has handed over is freed exactly once. The goroutine
-//	that reads never waits for a write, but where a client sends faster than it reads. A call that
-//	waits for its client's window holds up no other.
+// # Files
 //
-// When full:  a client's requests wait in its window until the handler takes them; a handler's messages wait
+//   - server.go: the state that all connections share
+//   - conn.go: a connection's life cycle
+//   - read.go, and the files named after frames: input
+//   - write.go: output
+//   - stream.go: a call's state
+//   - context.go: a handler's context
+//   - unary.go and streaming.go: running the handlers
+//   - stop.go: the graceful stop
 //
-//	in the call's own queue, and SendMsg with them, until the client's window takes them and less
-//	than outBytesMax of the connection's output waits in front. Calls
-//	above the limit are refused. A connection is not read while more than outBytesMax of small
-//	frames, or more than orphansMax calls that it has given up, are not done with. A RequestBudget
-//	makes large requests and writes wait.
+// # Differences from grpc-go
 //
-// Restart:    holds nothing durable.
-//
-// Where a connection has a handler for them, requests that are none of gRPC are served as net/http serves them: see
-// web.go.
-//
-// server.go has the connections' common state, conn.go a connection's life, read.go and the files named after
-// frames what comes in, write.go what goes out, stream.go a call's state, context.go the context of a handler,
-// unary.go and streaming.go how handlers are run, stop.go the orderly stop. All state of a connection that others
-// than its reader touch stands under one mutex; nothing is done under it that waits.
-//
-// A connection survives whatever it survives on grpc-go's server, also where RFC 9113 calls for an error, except for
+// A connection survives whatever it survives on grpc-go's server, even where RFC 9113 calls for an error, except for
 // floods of empty frames, settings or header fragments.
 //
-// Answers differ from grpc-go's in these points, where RFC 9113 or the protection of the server asks for it: a
-// header list may have headerBytesMax, which is announced; a request without :method, :scheme or :path, or
-// with a te other than trailers, is malformed; request trailers are accepted; what breaks the rules of a connection
-// gets a GOAWAY that names the rule. A unary call without exactly one valid message gets the response of etcd, whose
-// grpc-go is older.
+// Responses differ where RFC 9113 or the protection of the server requires it:
+//
+//   - A header list is limited to headerBytesMax, which is announced.
+//   - A request without :method, :scheme or :path, or with a te other than trailers, is malformed.
+//   - Request trailers are accepted.
+//   - A connection error gets a GOAWAY that names the broken rule.
+//
+// A unary call without exactly one valid message gets the response of etcd, whose grpc-go is older.
 //
 // Rule: RFC 9113, RFC 7541, gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md); package server/internal/transport.
 package h2

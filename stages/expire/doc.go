@@ -1,30 +1,25 @@
 // Package expire decides when leases run out.
 //
-// Owns:       the expiry time of every lease; whether this member leads; who waits for a renewal.
-// Receives:   lease changes and Leading from apply; renewals and questions from the lease RPCs; the outcome
+//   - Owns: the expiry time of every lease; whether this member leads; the pending renewals.
+//   - Receives: lease changes and Leading from apply; renewals and queries from the lease RPCs; the results of read
+//     barriers from its own confirmer; a new revocation rate; Tick.
+//   - Emits: lease IDs to revoke and checkpoints of remaining TTLs, to propose's system lane; TTL responses.
+//   - Invariants: no lease is revoked before its TTL has passed since its last renewal, by this member's monotonic
+//     clock less pauses of the process (core_clock.go). A lease stays due until Revoked comes back. While replicate's
+//     last tick is stale, nothing is renewed or revoked and no TTL is reported until a read barrier confirms the
+//     leadership. Once a lease is due, its renewals wait for its end. A renewal gets its response only when no earlier
+//     checkpoint can shorten the lease any more. A change of leader lengthens leases. Neither it nor a renewal shortens
+//     one, because the previous leader, which may not know of the change yet, has renewed them too.
+//   - When full: senders wait; the stage itself never waits. A revocation that its receiver refuses stays due, and is
+//     sent again at the next Tick. One that does not come back is sent again after the request timeout.
+//   - Restart: holds nothing durable; rebuilt from the lease list that apply sends first.
 //
-//	of read barriers from its own confirmer; a new revocation rate; Tick.
+// While the tick is stale, renewals are queued inside the stage, and one read barrier of the confirmer serves them all.
+// If it fails, they fail with ErrNotPrimary.
 //
-// Emits:      lease ids to revoke and checkpoints of remaining TTLs, to propose's system lane; TTL answers.
-// Invariants: no lease is revoked before its TTL has passed since its last renewal, as this member's
+// After a change of leader, expiries are spread so that no second has more than three quarters of the revocation rate.
 //
-//	monotonic clock counts it, less pauses of the process (core_clock.go). A lease is due until Revoked comes back.
-//	Nothing is renewed or revoked, and no TTL is reported, while replicate's last tick is stale: first a read
-//	barrier must confirm the leadership. Once a lease is due,
-//	renewals of it wait for its end. A renewal is answered only when no checkpoint of the time before can
-//	shorten the lease any more. A change of leader lengthens leases, and neither it nor a renewal shortens one: the
-//	leader before, which may not know yet, has renewed them too.
-//
-// When full:  senders wait; the stage itself waits for nobody. What the receiver of revocations refuses stays
-//
-//	due, and is sent again at the next Tick; what does not come back is sent again after the request timeout.
-//
-// Restart:    holds nothing durable; rebuilt from the lease list that apply sends first.
-//
-// Decisions: when the tick is stale, renewals are kept inside the stage and one read barrier, made by the
-// confirmer, serves all of them; if it fails they are answered with ErrNotPrimary. After a change of leader
-// expiries are spread so that in no second more than three quarters of the revocation rate run out. By default,
-// long leases get checkpoints that etcd ignores (core_checkpoint.go).
+// By default, long leases get checkpoints that etcd ignores (core_checkpoint.go).
 //
 // Rule: design.md section 5; contract/client-api.md section 8.
 package expire

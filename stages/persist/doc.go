@@ -1,21 +1,19 @@
-// Package persist makes what raft has decided survive the process.
+// Package persist makes Raft's entries, hard state and snapshots durable.
 //
-// Owns:       the log's segments (wal) and the snapshot files (snap), and every fsync of them.
-// Receives:   Append and Checkpoint from replicate; Reread, by the reader beside the stage.
-// Emits:      Ack to replicate: the number of Appends done, and their responses; Rereadings, the entries that were
+//   - Owns: the log's segments (wal) and the snapshot files (snap), and every fsync of them.
+//   - Receives: Append and Checkpoint from replicate; Reread, which a reader beside the stage serves.
+//   - Emits: Ack to replicate, with the number of completed Appends and their responses; Rereadings, with the entries
+//     that a Reread requested.
+//   - Invariants: a response is released only when everything before it that must be durable is durable. Records keep
+//     the order of their messages. Every Append is acknowledged, in order. The commit index in the log never decreases.
+//     The first failed write or sync ends the stage, without a retry. A segment is retained as long as the newest
+//     Checkpoint says that one of its entries may be reread.
+//   - When full: replicate holds the messages that it has no credit for, in one pending batch of its own.
+//   - Restart: wal.Recover returns everything that was acknowledged; see runtime/start/bootstrap.
 //
-//	asked back.
+// All queued messages are written as one batch, which is synced at most once: if it has entries, a changed term or
+// vote, a snapshot, or Sync. Any other hard state, which changes only the commit index, is buffered. It reaches the
+// disk with the next write, and always before a later snapshot record.
 //
-// Invariants: a response leaves only when everything that came before it and needs to be durable is. Records
-//
-//	keep the order of their messages. Every Append is acknowledged, in order. All that waits is written
-//	at once and synced at most once: when it has entries, a changed term or vote, a snapshot, or Sync. Any other
-//	hard state whose only news is the commit index is buffered, and reaches the disk with whatever comes next,
-//	always before a later snapshot record. The log never says a lower commit index than it has said
-//	before. The first failed write or sync ends the stage; nothing is tried again. Segments stay as long as
-//	the newest Checkpoint says that an entry in them may be asked back. After a slow sync the next may wait a
-//	moment for the clients that it has answered (core_linger.go).
-//
-// When full:  replicate keeps what it has no credit for, in one pending batch of its own.
-// Restart:    wal.Recover gives back what was acknowledged; see runtime's boot.
+// After a slow sync, the next one may wait briefly for the clients that the slow one has served (core_linger.go).
 package persist
