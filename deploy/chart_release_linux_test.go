@@ -117,12 +117,12 @@ func (u chartUser) addNeighbour() {
 	u.await("kubectl get pod/apisix-etcd-0 -o jsonpath={.status.podIP} | grep .")
 }
 
-// wantAuthentication checks the first answer to a client without the password.
+// wantAuthentication checks the first response to a client without the password.
 func (u chartUser) wantAuthentication() {
 	u.t.Helper()
 	anonymous := "kubectl exec $NAME-0 -- env -u ETCDCTL_USER -u ETCDCTL_PASSWORD " + u.programs["etcdctl"]
-	answer := u.await(anonymous + " get key 2>error || grep -E 'permission denied|user name is empty' error")
-	wantText(u.t, "the answer without a password", answer, "etcdserver:")
+	response := u.await(anonymous + " get key 2>error || grep -E 'permission denied|user name is empty' error")
+	wantText(u.t, "the response without a password", response, "etcdserver:")
 }
 
 // drainEachNode adds the taint that the node controller would.

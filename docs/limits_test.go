@@ -112,10 +112,10 @@ var limitTests = map[string][]string{
 		"server/rpc.Shutdown", "server/embed.CloseDeliversResponsesOverASlowLink",
 	},
 	"At a stop: a client that takes none of the data in its socket": {
-		"server/internal/drain.PatienceDependsOnWhatIsUnsent",
+		"server/internal/drain.TimeoutDependsOnWhatIsUnsent",
 	},
 	"At a stop: a client that has acknowledged all data, sends nothing and does not close": {
-		"server/internal/drain.PatienceDependsOnWhatIsUnsent",
+		"server/internal/drain.TimeoutDependsOnWhatIsUnsent",
 	},
 	"At a stop: a client that was just sent data, which a TCP load balancer may still hold": {
 		"server/internal/drain.AStopAllowsForTheDataThatABalancerMayHold",

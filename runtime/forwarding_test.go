@@ -66,17 +66,17 @@ func (n longNetwork) Call(ctx context.Context, to uint64, name string, request [
 	return n.Network.Call(ctx, to, name, request)
 }
 
-type longNeighbours struct {
+type distantPeers struct {
 	Neighbours
 	link *longLink
 }
 
-func (n longNeighbours) Renew(ctx context.Context, urls []string, id int64) (int64, error) {
+func (n distantPeers) Renew(ctx context.Context, urls []string, id int64) (int64, error) {
 	defer n.link.connect()()
 	return n.Neighbours.Renew(ctx, urls, id)
 }
 
-func (n longNeighbours) TimeToLive(ctx context.Context, urls []string, id int64) (int64, int64, error) {
+func (n distantPeers) TimeToLive(ctx context.Context, urls []string, id int64) (int64, int64, error) {
 	defer n.link.connect()()
 	return n.Neighbours.TimeToLive(ctx, urls, id)
 }
@@ -88,7 +88,7 @@ func overLongLinks(t *testing.T, test func(*testing.T, *cluster, leaderKind)) {
 		link := &longLink{kind: kind}
 		change := func(c *Config) {
 			join := c.Network
-			c.Neighbours = longNeighbours{c.Neighbours, link}
+			c.Neighbours = distantPeers{c.Neighbours, link}
 			c.Network = func(n NetworkConfig) (Network, error) {
 				network, err := join(n)
 				return longNetwork{network, link}, err

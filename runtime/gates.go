@@ -35,14 +35,14 @@ type observableGates interface {
 var _, _ observableGates = (*mailbox.Mailbox[int])(nil), (*credited[int])(nil)
 
 // meterGates registers the member's gates with the metrics and the tracer. Those with the same name are added up.
-func (m *Member) meterGates(home *tracing.Home) {
+func (m *Member) meterGates(local *tracing.Home) {
 	parts := map[string][]func() mailbox.GateStats{}
 	register := func(name string, read func() mailbox.GateStats) {
 		if name != "" {
 			parts[name] = append(parts[name], read)
 		}
 	}
-	observer := func(name string) func(bool) { return m.cfg.Tracer.GateObserver(home, name) }
+	observer := func(name string) func(bool) { return m.cfg.Tracer.GateObserver(local, name) }
 	for _, stage := range []map[string]*mailbox.Gate{
 		m.propose.Gates(), m.replicate.Gates(), m.persist.Gates(), m.backend.Gates(), m.expire.Gates(),
 	} {

@@ -51,15 +51,15 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Metrics.AddTurns("client", m.propose.Turns)
 	m.cfg.Settings.Add(m.settings()...)
 	m.cfg.Metrics.Registry().MustRegister(m.quota.Collector())
-	home := m.home()
-	m.meterGates(&home)
+	local := m.home()
+	m.meterGates(&local)
 	m.setLive()
 	m.recovery.PublishHealth()
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
 	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.boot.ForceMark(), m.net.Members))
 	notice.Show(m.log, m.cfg.snapDir(), m.boot.ClusterID, m.cfg.Conditions, m.cfg.Metrics.Registry())
-	m.cfg.Tracer.Settle(home)
+	m.cfg.Tracer.Settle(local)
 	return m, nil
 }
 

@@ -24,7 +24,7 @@ const (
 // It samples one request in 1 + pending/2 and weights it by that number, which keeps the estimate unbiased. Of n
 // requests within breakdownDelay it therefore examines about 2√n.
 type breakdown struct {
-	home    *atomic.Pointer[Home]
+	local   *atomic.Pointer[Home]
 	meters  *metrics.TraceMetrics
 	seconds *prometheus.CounterVec
 	skip    atomic.Uint32 // the mean number of requests between two samples
@@ -41,8 +41,8 @@ type weightedTrip struct {
 	weight float64
 }
 
-func newBreakdown(m *metrics.TraceMetrics, home *atomic.Pointer[Home]) *breakdown {
-	b := &breakdown{home: home, meters: (*metrics.TraceMetrics)(m), series: map[[2]string]prometheus.Counter{}}
+func newBreakdown(m *metrics.TraceMetrics, local *atomic.Pointer[Home]) *breakdown {
+	b := &breakdown{local: local, meters: (*metrics.TraceMetrics)(m), series: map[[2]string]prometheus.Counter{}}
 	b.seconds = b.meters.PartSeconds(b.flush)
 	return b
 }
@@ -78,16 +78,16 @@ func (b *breakdown) flush() {
 	b.pending = nil
 	b.skip.Store(0)
 	b.mu.Unlock()
-	home := b.home.Load()
-	if home == nil {
+	local := b.local.Load()
+	if local == nil {
 		return
 	}
 	var pieces []piece
 	for i := range samples {
 		s := &samples[i]
-		story := home.Trails.entry(s.Term, s.Index)
+		story := local.Trails.entry(s.Term, s.Index)
 		if s.interrupted() {
-			home.Trails.extend(&story, s.Index, Clock())
+			local.Trails.extend(&story, s.Index, Clock())
 		}
 		pieces = appendWay(pieces[:0], &s.Trip, &story)
 		for _, p := range pieces {

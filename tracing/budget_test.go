@@ -28,9 +28,9 @@ func newOverload(t *testing.T, roundTrip time.Duration, tracing bool) *overload 
 			c.Exporter = nil
 		}
 	})}
-	home := *o.tracers[0].home.Load()
-	home.Ask = o.ask
-	o.tracers[0].Settle(home)
+	local := *o.tracers[0].home.Load()
+	local.Ask = o.ask
+	o.tracers[0].Settle(local)
 	return o
 }
 

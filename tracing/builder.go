@@ -22,7 +22,7 @@ const spanGap = int64(time.Microsecond)
 type spanBuilder struct {
 	// Set by refresh.
 	t         *Tracer
-	home      *Home
+	local     *Home
 	members   []Fellow
 	now, wall int64
 	acked     []uint64 // for each member, the newest index that it has acknowledged; read on demand
@@ -43,16 +43,16 @@ type spanBuilder struct {
 }
 
 // refresh reads the clock and the membership, and forgets cached timestamps.
-func (b *spanBuilder) refresh(t *Tracer, home *Home) {
-	b.t, b.home, b.members, b.now, b.wall = t, home, home.Members(), Clock(), wallOffset()
+func (b *spanBuilder) refresh(t *Tracer, local *Home) {
+	b.t, b.local, b.members, b.now, b.wall = t, local, local.Members(), Clock(), wallOffset()
 	b.acked, b.first, b.last = nil, 1, 0
 	b.refreshGates()
-	home.Trails.Entries.keepOnly(b.members)
+	local.Trails.Entries.keepOnly(b.members)
 }
 
 // begin starts a part whose spans belong below c.
 func (b *spanBuilder) begin(c Context) {
-	b.context, b.ids = c, c.digest(b.home.ID)
+	b.context, b.ids = c, c.digest(b.local.ID)
 	b.spans, b.attrs, b.pieces = b.spans[:0], b.attrs[:0], b.pieces[:0]
 }
 
@@ -103,7 +103,7 @@ func (b *spanBuilder) markUnfinished(unfinished bool) {
 func (b *spanBuilder) markMissing(ids []uint64) {
 	var names []string
 	for _, id := range ids {
-		names = append(names, b.t.name(b.home, b.members, id))
+		names = append(names, b.t.name(b.local, b.members, id))
 	}
 	b.text(attrMissing, strings.Join(names, ","))
 }
@@ -116,7 +116,7 @@ func (b *spanBuilder) batch(st *Stamp) {
 	b.number("raft.term", int64(st.Term))
 	b.number("raft.last_index", int64(st.Last))
 	if st.Peer != 0 {
-		b.text("peer", b.t.name(b.home, b.members, st.Peer))
+		b.text("peer", b.t.name(b.local, b.members, st.Peer))
 	}
 }
 
@@ -126,8 +126,8 @@ func (b *spanBuilder) storyOf(term, index uint64) *Story {
 	if term == b.term && b.first <= index && index <= b.last {
 		return s
 	}
-	*s = b.home.Trails.entry(term, index)
-	b.home.Trails.extend(s, index, Clock())
+	*s = b.local.Trails.entry(term, index)
+	b.local.Trails.extend(s, index, Clock())
 	b.term, b.first, b.last = term, 0, math.MaxUint64
 	for _, st := range [...]*Stamp{&s.Append, &s.Persist, &s.Commit, &s.Apply} {
 		b.first, b.last = max(b.first, st.First), min(b.last, st.Last)
@@ -138,7 +138,7 @@ func (b *spanBuilder) storyOf(term, index uint64) *Story {
 // revisionOf returns the revision that an applied entry created, or 0.
 func (b *spanBuilder) revisionOf(p *pendingPart) int64 {
 	if p.revision == 0 {
-		p.revision = b.home.Trails.Revisions.Find(p.index)
+		p.revision = b.local.Trails.Revisions.Find(p.index)
 	}
 	return p.revision
 }
@@ -149,7 +149,7 @@ func (b *spanBuilder) untraced(index uint64, leads bool) (ids []uint64) {
 	if leads && b.acked == nil {
 		b.acked = make([]uint64, len(b.members))
 		unknown := len(b.members) - 1
-		b.home.Trails.Ack.backward(func(st *Stamp) bool {
+		b.local.Trails.Ack.backward(func(st *Stamp) bool {
 			i := slices.IndexFunc(b.members, func(m Fellow) bool { return m.ID == st.Peer })
 			if i >= 0 && b.acked[i] == 0 {
 				b.acked[i] = st.Last
@@ -159,8 +159,8 @@ func (b *spanBuilder) untraced(index uint64, leads bool) (ids []uint64) {
 		})
 	}
 	for i, m := range b.members {
-		lacks := leads && (b.acked[i] < index || index <= b.home.Trails.Entries.skippedBy(m.ID))
-		if m.ID != b.home.ID && (lacks || !m.Sluice) {
+		lacks := leads && (b.acked[i] < index || index <= b.local.Trails.Entries.skippedBy(m.ID))
+		if m.ID != b.local.ID && (lacks || !m.Sluice) {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -168,11 +168,11 @@ func (b *spanBuilder) untraced(index uint64, leads bool) (ids []uint64) {
 }
 
 // name returns a member's name, its ID if it has none, or "" for the ID 0.
-func (t *Tracer) name(home *Home, members []Fellow, id uint64) string {
+func (t *Tracer) name(local *Home, members []Fellow, id uint64) string {
 	switch id {
 	case 0:
 		return ""
-	case home.ID:
+	case local.ID:
 		return t.cfg.Name
 	}
 	for _, m := range members {

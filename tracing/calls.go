@@ -56,8 +56,8 @@ func (t *Tracer) FastestAcks() map[uint64]int64 {
 	if t == nil {
 		return nil
 	}
-	if home := t.home.Load(); home != nil && Clock()-home.Trails.Ack.newest().Out < int64(time.Minute) {
-		return home.Trails.floors().Acks
+	if local := t.home.Load(); local != nil && Clock()-local.Trails.Ack.newest().Out < int64(time.Minute) {
+		return local.Trails.floors().Acks
 	}
 	return nil
 }

@@ -117,10 +117,10 @@ func TestNilTracerRecordsNoCalls(t *testing.T) {
 
 func TestALeaseRequestBehindOneSlowSyncBlamesTheDisk(t *testing.T) {
 	for sync, want := range map[time.Duration]string{250 * time.Millisecond: partFsync, time.Millisecond: partCatchup} {
-		home := &Home{Trails: NewTrails(1 << 20)}
-		home.Trails.Persist.Record(Stamp{First: 1, Last: 1, In: ms(10), Out: ms(10) + int64(sync), Sync: sync})
+		local := &Home{Trails: NewTrails(1 << 20)}
+		local.Trails.Persist.Record(Stamp{First: 1, Last: 1, In: ms(10), Out: ms(10) + int64(sync), Sync: sync})
 		e := evidence{self: 1, trip: &Trip{Phases: &Phases{}}}
-		e.catch.findDiskWait(home, ms(0), ms(300))
+		e.catch.findDiskWait(local, ms(0), ms(300))
 		if got := e.catchup(piece{from: ms(0), to: ms(300)}); got.word != want {
 			t.Errorf("with a sync of %v: blamed %v, want %s", sync, got, want)
 		}

@@ -12,7 +12,7 @@ import (
 // The steps around the slow one take up to three microseconds, which is where Jaeger's rounding matters.
 func TestTheCriticalPathFindsTheSlowStageAtAnyTiming(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: NewTrails(0)}, members: make([]Fellow, 3)}
+	b := &spanBuilder{t: NewTracer(Config{}), local: &Home{ID: 1, Trails: NewTrails(0)}, members: make([]Fellow, 3)}
 	for range 5000 {
 		var at [14]int64
 		now, slow := int64(time.Second), 1+rng.IntN(len(at)-1)
@@ -38,7 +38,7 @@ func TestTheCriticalPathFindsTheSlowStageAtAnyTiming(t *testing.T) {
 // A follower's sync runs beside the quorum, so it can take most of a put's time without delaying it.
 func TestTheCriticalPathOfAFollowerWithSeveralSlowStages(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: NewTrails(0)}, members: make([]Fellow, 3)}
+	b := &spanBuilder{t: NewTracer(Config{}), local: &Home{ID: 1, Trails: NewTrails(0)}, members: make([]Fellow, 3)}
 	after := func(at int64) int64 {
 		if rng.IntN(5) == 0 {
 			at += rng.Int64N(int64(time.Millisecond))

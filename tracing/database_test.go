@@ -23,11 +23,11 @@ func TestWaitForTheDatabaseWriterIsBlamedOnTheDiskWithoutExport(t *testing.T) {
 		"short wait":   {put(209, 210), applying, 100, partApply},
 		"late quorum":  {put(209, 210), quorum, 200, partQuorum},
 	} {
-		var home Home
-		NewTracer(Config{}).GateObserver(&home, gates.SealedBuffers)
-		home.database.record(true, ms(5))
-		home.database.record(false, ms(c.opened))
-		e := evidence{trip: &c.trip, self: 1, own: c.own, databaseWaits: home.database.since(c.trip.Arrived)}
+		var local Home
+		NewTracer(Config{}).GateObserver(&local, gates.SealedBuffers)
+		local.database.record(true, ms(5))
+		local.database.record(false, ms(c.opened))
+		e := evidence{trip: &c.trip, self: 1, own: c.own, databaseWaits: local.database.since(c.trip.Arrived)}
 		if got, _ := e.verdict(way(e.trip, &e.own)); got.word != c.want {
 			t.Errorf("%s: blamed %v, want %s", name, got, c.want)
 		}

@@ -42,16 +42,16 @@ func (t *Tracer) LastElection() calls.Election {
 	if t == nil || t.home.Load() == nil {
 		return calls.Election{}
 	}
-	home, now := t.home.Load(), Clock()
+	local, now := t.home.Load(), Clock()
 	var stamps []Stamp // those of the last minute, and back to the leader before
-	home.Trails.Leader.backward(func(st *Stamp) bool {
+	local.Trails.Leader.backward(func(st *Stamp) bool {
 		stamps = append(stamps, *st)
 		return now-st.Out < int64(time.Minute) || st.Peer == 0
 	})
 	var last calls.Election
 	var leader uint64
 	var lost int64
-	members := home.Members()
+	members := local.Members()
 	for _, st := range slices.Backward(stamps) {
 		if lost == 0 {
 			lost = st.Out
@@ -63,7 +63,7 @@ func (t *Tracer) LastElection() calls.Election {
 			if last.From != last.To && last.From != "" {
 				last.Earlier = append(last.Earlier[max(len(last.Earlier)+1-earlierMax, 0):], last.From)
 			}
-			last.From, last.To = t.name(home, members, leader), t.name(home, members, st.Peer)
+			last.From, last.To = t.name(local, members, leader), t.name(local, members, st.Peer)
 			last.Seconds, last.Age = time.Duration(st.Out-lost).Seconds(), age.Seconds()
 			if leader != 0 && leader != st.Peer {
 				last.Changes++

@@ -81,16 +81,16 @@ type gateLog struct {
 }
 
 // GateObserver returns the observer that gives a stage's gate its spans and verdicts, or nil if it needs none. Call it
-// before passing home to Settle.
-func (t *Tracer) GateObserver(home *Home, gate string) func(closed bool) {
+// before passing local to Settle.
+func (t *Tracer) GateObserver(local *Home, gate string) func(closed bool) {
 	within := gates.Table[gate].Within
 	if t == nil || t.buffer == nil && gate != gates.SealedBuffers || within == nil {
 		return nil
 	}
 	l := &gateLog{history: gateHistory{name: gate, within: within}}
-	home.gates = append(home.gates, l)
+	local.gates = append(local.gates, l)
 	if gate == gates.SealedBuffers {
-		home.database = l
+		local.database = l
 	}
 	return func(closed bool) { l.record(closed, Clock()) }
 }
@@ -127,7 +127,7 @@ func (l *gateLog) since(from int64) []gateInterval {
 // refreshGates copies the histories of the gates that have been closed.
 func (b *spanBuilder) refreshGates() {
 	b.histories = b.histories[:0]
-	for _, l := range b.home.gates {
+	for _, l := range b.local.gates {
 		l.mu.Lock()
 		if h := l.history; len(h.past) > 0 || h.current.to != 0 {
 			b.histories = append(b.histories, h)

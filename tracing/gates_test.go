@@ -54,9 +54,9 @@ func TestClosedGateShowsWithinTheSpansThatItProlongs(t *testing.T) {
 	tracer := NewTracer(Config{Exporter: &kept{}})
 	trails := NewTrails(0)
 	for name, placement := range gates.Table {
-		b := &spanBuilder{t: tracer, home: &Home{ID: 1, Trails: trails}}
-		if tracer.GateObserver(b.home, name) != nil {
-			b.home.gates[0].record(true, ms(0))
+		b := &spanBuilder{t: tracer, local: &Home{ID: 1, Trails: trails}}
+		if tracer.GateObserver(b.local, name) != nil {
+			b.local.gates[0].record(true, ms(0))
 		}
 		b.refreshGates()
 		var parents []string
@@ -90,11 +90,11 @@ func TestOwnWaitWithinAStepKeepsThatStep(t *testing.T) {
 func TestGateKeepsItsRecentLongWaits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var gate mailbox.Gate
-		b := &spanBuilder{home: &Home{}}
-		if NewTracer(Config{}).GateObserver(b.home, "flight-bytes") != nil {
+		b := &spanBuilder{local: &Home{}}
+		if NewTracer(Config{}).GateObserver(b.local, "flight-bytes") != nil {
 			t.Error("a gate is observed although no spans are exported")
 		}
-		gate.Observe(NewTracer(Config{Exporter: &kept{}}).GateObserver(b.home, "flight-bytes"))
+		gate.Observe(NewTracer(Config{Exporter: &kept{}}).GateObserver(b.local, "flight-bytes"))
 		hold := func(d time.Duration) {
 			gate.Set(1)
 			time.Sleep(d)

@@ -54,9 +54,9 @@ func (t *Tracer) Finish(trip *Trip) {
 	if t == nil {
 		return
 	}
-	if home := t.home.Load(); trip.Index == 0 && trip.Proposal != 0 && home != nil {
+	if local := t.home.Load(); trip.Index == 0 && trip.Proposal != 0 && local != nil {
 		trip = new(*trip)
-		home.Trails.locate(trip)
+		local.Trails.locate(trip)
 	}
 	t.Count(trip)
 	t.breakdown.offer(trip)

@@ -32,21 +32,21 @@ type compactCodec struct {
 
 func encodeCompact(w *wireAnswers) []byte {
 	c := compactCodec{data: []byte{compactVersion}}
-	c.answers(w)
+	c.response(w)
 	return c.data
 }
 
 // decodeCompact takes a body that begins with compactVersion.
 func decodeCompact(body []byte) (wireAnswers, error) {
 	c, w := compactCodec{decoding: true, data: body[1:]}, wireAnswers{}
-	c.answers(&w)
+	c.response(&w)
 	if c.damaged || len(c.data) > 0 || len(body) > keepBytesMax {
 		return wireAnswers{}, fmt.Errorf("%w: invalid compact response", ErrKeep)
 	}
 	return w, nil
 }
 
-func (c *compactCodec) answers(w *wireAnswers) {
+func (c *compactCodec) response(w *wireAnswers) {
 	c.int((*int64)(&w.rest))
 	codeList(c, &w.List, questionsMax, c.story)
 }

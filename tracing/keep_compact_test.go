@@ -43,7 +43,7 @@ func fillRandomly(v reflect.Value, random *rand.Rand) {
 	}
 }
 
-func randomAnswers(seed uint64) wireAnswers {
+func randomResponse(seed uint64) wireAnswers {
 	random := rand.New(rand.NewPCG(seed, 0))
 	w := wireAnswers{List: make([]wireStory, 3), rest: time.Duration(seed)}
 	for i := range w.List {
@@ -55,7 +55,7 @@ func randomAnswers(seed uint64) wireAnswers {
 
 func TestCompactResponseKeepsEveryField(t *testing.T) {
 	for seed := range uint64(300) {
-		sent, want := randomAnswers(seed), randomAnswers(seed)
+		sent, want := randomResponse(seed), randomResponse(seed)
 		got, err := decodeAnswers(encodeCompact(&sent), len(want.List))
 		if err != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(sent, want) {
 			t.Fatalf("seed %d: %v\ngot  %+v\nwant %+v", seed, err, got, want)
@@ -64,7 +64,7 @@ func TestCompactResponseKeepsEveryField(t *testing.T) {
 }
 
 func TestDamagedCompactResponseIsRefused(t *testing.T) {
-	w := randomAnswers(1)
+	w := randomResponse(1)
 	body := encodeCompact(&w)
 	for i := range body {
 		if _, err := decodeAnswers(body[:i], len(w.List)); !errors.Is(err, ErrKeep) {
@@ -99,11 +99,11 @@ func TestCompactResponseOfAThrottledMemberIsATenthOfItsJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers, err := decodeAnswers(body, len(questions))
+	response, err := decodeAnswers(body, len(questions))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if plain, err := json.Marshal(answers); err != nil || 10*len(body) > len(plain) {
+	if plain, err := json.Marshal(response); err != nil || 10*len(body) > len(plain) {
 		t.Errorf("%d bytes, and %d as JSON: %v", len(body), len(plain), err)
 	}
 }

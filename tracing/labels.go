@@ -12,7 +12,7 @@ import (
 // unnamed reports whether a member has been removed or has never started.
 func (l *lookup) unnamed(id uint64) bool {
 	named := func(m Fellow) bool { return m.ID == id && m.Name != "" }
-	return id != 0 && id != l.home.ID && !slices.ContainsFunc(l.members, named)
+	return id != 0 && id != l.local.ID && !slices.ContainsFunc(l.members, named)
 }
 
 // surveyLabel names a member in the totals that the advice ranks.
@@ -20,7 +20,7 @@ func (l *lookup) surveyLabel(id uint64) string {
 	if l.unnamed(id) {
 		return cause.Unknown
 	}
-	return l.name(l.home, l.members, id)
+	return l.name(l.local, l.members, id)
 }
 
 // idLabelsMax bounds the IDs in the metrics of slow requests. Otherwise, each replacement would leave series behind.
@@ -37,5 +37,5 @@ func (l *lookup) slowLabel(id uint64) string {
 			l.idLabels = l.idLabels[1:]
 		}
 	}
-	return l.name(l.home, l.members, id)
+	return l.name(l.local, l.members, id)
 }

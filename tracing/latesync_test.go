@@ -65,7 +65,7 @@ func TestLateSyncIsTracedOffTheCriticalPath(t *testing.T) {
 		}
 		story := trails.entry(trip.Term, trip.Index)
 		trails.extend(&story, trip.Index, int64(600*time.Millisecond))
-		b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: trails}, members: make([]Fellow, 3)}
+		b := &spanBuilder{t: NewTracer(Config{}), local: &Home{ID: 1, Trails: trails}, members: make([]Fellow, 3)}
 		b.request(&pendingPart{request: &request{trip: trip, op: Operation{Name: "put"}}}, &story)
 		named := func(name string) Span {
 			i := slices.IndexFunc(b.spans, func(s Span) bool { return s.Name == name })

@@ -165,12 +165,12 @@ func (s *Story) syncsExplain(took int64) bool {
 }
 
 // findDiskWait notes whether writes to the log took most of an interval, and the background job that delayed them.
-func (s *Story) findDiskWait(home *Home, from, to int64) {
+func (s *Story) findDiskWait(local *Home, from, to int64) {
 	if from == to {
 		return
 	}
 	var busy int64
-	home.Trails.Persist.backward(func(st *Stamp) bool {
+	local.Trails.Persist.backward(func(st *Stamp) bool {
 		if took := st.Write + st.Sync; took >= tickLateMin {
 			busy += max(min(st.Out, to)-max(st.Out-int64(took), from), 0)
 		}
@@ -178,6 +178,6 @@ func (s *Story) findDiskWait(home *Home, from, to int64) {
 	})
 	s.diskBound = 2*busy > to-from
 	if s.diskBound {
-		s.job = home.Pacer.Behind(from, to)
+		s.job = local.Pacer.Behind(from, to)
 	}
 }

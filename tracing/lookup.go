@@ -24,7 +24,7 @@ const (
 // time.
 type lookup struct {
 	*Tracer
-	home    *Home
+	local   *Home
 	parts   []pendingPart
 	cost    int
 	rounds  map[uint64]*subject // sampled reads share one question for each round
@@ -89,8 +89,8 @@ func (l *lookup) add(p *pendingPart) bool {
 
 func (l *lookup) run(ctx context.Context) {
 	defer l.recoverFault(false)
-	l.members, l.wall = l.home.Members(), wallOffset()
-	leader, rounds := l.home.Leader(), roundIndex{trail: l.home.Trails.Round}
+	l.members, l.wall = l.local.Members(), wallOffset()
+	leader, rounds := l.local.Leader(), roundIndex{trail: l.local.Trails.Round}
 	for _, s := range l.list {
 		l.prepare(s, leader, rounds.find(s.requests[0].trip.Round))
 	}
@@ -111,15 +111,15 @@ func (l *lookup) run(ctx context.Context) {
 
 // prepare sets the first question of a subject. round is this member's stamp of its read round.
 func (l *lookup) prepare(s *subject, leader uint64, round Stamp) {
-	r, q, self := s.requests[0], &s.question, l.home.ID
+	r, q, self := s.requests[0], &s.question, l.local.ID
 	trip := &r.trip
 	*q = question{Term: trip.Term, Index: trip.Index, Round: trip.Round, Sampled: !r.outlier}
 	if r.outlier && r.why == keepSlow {
 		q.Took = trip.Ended - trip.Arrived
 		s.evidence = &evidence{trip: trip, self: self, leader: leader, beat: l.cfg.Beat, wall: l.wall}
 		own := &s.evidence.own
-		*own = l.home.Trails.Proposal(trip.Term, trip.Index)
-		l.home.Trails.extend(own, trip.Index, Clock())
+		*own = l.local.Trails.Proposal(trip.Term, trip.Index)
+		l.local.Trails.extend(own, trip.Index, Clock())
 		own.Member, own.Round = self, round
 	}
 	switch last := trip.Phases.lastForward(); {
@@ -164,7 +164,7 @@ func (l *lookup) prepareHeartbeats(s *subject, leader uint64) {
 	if s.round.Heartbeat != 0 { // otherwise it did not lead then, or votes alone
 		s.peers, s.missing = s.missing, nil
 		s.question = question{Term: s.round.Term, Heartbeat: s.round.Heartbeat, Sampled: !r.outlier}
-		s.wantSpans(func(c Context) Context { return c.child(l.home.ID, spanRound, 0).child(leader, partQuorum, 0) })
+		s.wantSpans(func(c Context) Context { return c.child(l.local.ID, spanRound, 0).child(leader, partQuorum, 0) })
 	}
 }
 
@@ -184,7 +184,7 @@ func (s *subject) wantSpans(parent func(Context) Context) {
 // others returns the IDs of the other members, without except.
 func (l *lookup) others(except uint64) (ids []uint64) {
 	for _, m := range l.members {
-		if m.ID != l.home.ID && m.ID != except {
+		if m.ID != l.local.ID && m.ID != except {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -194,7 +194,7 @@ func (l *lookup) others(except uint64) (ids []uint64) {
 // peerQuery is the call to one peer.
 type peerQuery struct {
 	subjects []*subject
-	answers  wireAnswers
+	response wireAnswers
 	spent    budget.Cost
 }
 
@@ -214,7 +214,7 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 			}
 		}
 		_, spared := l.spared[m.ID]
-		if len(q.subjects) == 0 || !m.Sluice || l.home.Ask == nil || spared {
+		if len(q.subjects) == 0 || !m.Sluice || l.local.Ask == nil || spared {
 			continue
 		}
 		asking.Go(func() {
@@ -232,13 +232,13 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 		q.collect(m.ID, leader)
 		l.spent.CPU += q.spent.CPU
 		l.spent.Bytes += q.spent.Bytes
-		l.peersRest = max(l.peersRest, q.answers.rest)
+		l.peersRest = max(l.peersRest, q.response.rest)
 	}
 }
 
 func (q *peerQuery) send(ctx context.Context, l *lookup, peer uint64) error {
 	questions := make([]question, len(q.subjects))
-	query := wireQuestions{From: l.home.ID, Budgeted: l.budget != nil}
+	query := wireQuestions{From: l.local.ID, Budgeted: l.budget != nil}
 	for i, s := range q.subjects {
 		questions[i] = s.question
 		if query.Budgeted {
@@ -249,34 +249,34 @@ func (q *peerQuery) send(ctx context.Context, l *lookup, peer uint64) error {
 	if err != nil {
 		return err
 	}
-	response, err := l.home.Ask(ctx, peer, body)
+	response, err := l.local.Ask(ctx, peer, body)
 	q.spent = callCost(len(body) + len(response))
 	if err != nil {
 		return err
 	}
-	q.answers, err = decodeAnswers(response, len(questions))
+	q.response, err = decodeAnswers(response, len(questions))
 	return err
 }
 
-// collect adds a peer's answers to their subjects, and notes where its spans will be missing.
+// collect adds the results in a peer's response to their subjects, and notes where its spans will be missing.
 func (q *peerQuery) collect(peer, leader uint64) {
 	for i, s := range q.subjects {
-		if i >= len(q.answers.List) {
+		if i >= len(q.response.List) {
 			s.missing = append(s.missing, peer)
 			continue
 		}
-		answer := &q.answers.List[i]
+		result := &q.response.List[i]
 		if s.requests == nil {
-			s.completers = answer.completers(peer)
+			s.completers = result.completers(peer)
 		}
-		if answer.NoSpans {
+		if result.NoSpans {
 			s.missing = append(s.missing, peer)
 		}
-		if peer == leader && answer.Round != nil {
-			s.round = answer.story().Round
+		if peer == leader && result.Round != nil {
+			s.round = result.story().Round
 		}
 		if s.evidence != nil {
-			if story := answer.story(); story.Told() || story.Felt || len(story.stalls) > 0 {
+			if story := result.story(); story.Told() || story.Felt || len(story.stalls) > 0 {
 				story.Member = peer
 				s.evidence.others = append(s.evidence.others, story)
 			}
@@ -288,7 +288,7 @@ func (q *peerQuery) collect(peer, leader uint64) {
 func (l *lookup) completeEvidence(e *evidence) {
 	trip := e.trip
 	if l.floors == nil {
-		l.floors = l.home.Trails.floors()
+		l.floors = l.local.Trails.floors()
 	}
 	e.own.load, e.own.floors, e.peers = l.survey.load.Load(), l.floors, len(l.members)-1
 	for _, m := range l.members {
@@ -300,18 +300,18 @@ func (l *lookup) completeEvidence(e *evidence) {
 	if trip.interrupted() { // a client can give up before the loss of the leader is noticed
 		until = Clock()
 	}
-	e.leaderless = l.home.Trails.leaderless(trip.Arrived, until)
-	e.heldBack, e.databaseWaits = l.home.Trails.heldBackSince(trip.Arrived), l.home.database.since(trip.Arrived)
+	e.leaderless = l.local.Trails.leaderless(trip.Arrived, until)
+	e.heldBack, e.databaseWaits = l.local.Trails.heldBackSince(trip.Arrived), l.local.database.since(trip.Arrived)
 	e.starved = l.starved.update(e.others, Clock())
 	e.own.stalls = l.stalls.during(trip.Arrived-creditLag, trip.Ended+creditLag)
 	e.own.Pauses, _ = l.pulse.since(trip.Arrived - backlogMax)
-	e.own.findJob(l.home.Pacer)
+	e.own.findJob(l.local.Pacer)
 	if trip.Gap > 0 {
-		e.catch = l.home.Trails.Proposal(0, trip.ReadIndex)
-		l.home.Trails.extend(&e.catch, trip.ReadIndex, Clock())
-		e.catch.findJob(l.home.Pacer)
+		e.catch = l.local.Trails.Proposal(0, trip.ReadIndex)
+		l.local.Trails.extend(&e.catch, trip.ReadIndex, Clock())
+		e.catch.findJob(l.local.Pacer)
 	} else if trip.Phases != nil {
-		e.catch.findDiskWait(l.home, trip.Arrived, trip.Ended)
+		e.catch.findDiskWait(l.local, trip.Arrived, trip.Ended)
 	}
 }
 
@@ -324,7 +324,7 @@ func (l *lookup) judge(r *request, e *evidence) {
 	for c, cost := range costs {
 		l.cfg.Metrics.SlowSeconds.WithLabelValues(c.word, l.slowLabel(c.where)).Add(cost.Seconds())
 	}
-	r.blame, r.where = verdict.word, l.name(l.home, l.members, verdict.where)
+	r.blame, r.where = verdict.word, l.name(l.local, l.members, verdict.where)
 	r.cause = e.causeOf(verdict, costs)
 	l.cfg.Metrics.Slow.WithLabelValues(r.blame, l.slowLabel(verdict.where)).Inc()
 	if r.trip.timed() {

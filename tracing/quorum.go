@@ -39,7 +39,7 @@ func (s *Story) completedQuorum() (completed, askLeader bool) {
 // completedQuorum prefers the leader's response to this member's estimate.
 func (b *spanBuilder) completedQuorum(p *pendingPart, own *Story) bool {
 	if p.quorum != nil && p.quorum.completers != nil {
-		return slices.Contains(p.quorum.completers, b.home.ID)
+		return slices.Contains(p.quorum.completers, b.local.ID)
 	}
 	completed, _ := own.completedQuorum()
 	return completed

@@ -9,8 +9,8 @@ import (
 	"sluice/tracing/metrics"
 )
 
-// homeAmong returns member 1's view of a cluster with a given leader, in which only members 1 and 2 remain.
-func homeAmong(leader uint64) *Home {
+// localMemberAmong returns member 1's view of a cluster with a given leader, in which only members 1 and 2 remain.
+func localMemberAmong(leader uint64) *Home {
 	return &Home{
 		ID: 1, Trails: &Trails{Entries: &Entries{}}, Leader: func() uint64 { return leader },
 		Members: func() []Fellow { return []Fellow{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}} },
@@ -21,13 +21,13 @@ func TestSeriesAboutRemovedMembersAreBounded(t *testing.T) {
 	metrics := metrics.New(false)
 	tracer := NewTracer(Config{Name: "m1", Metrics: metrics.Trace})
 	for _, leader := range []uint64{2, 0xa, 0xb, 0xc} {
-		home := homeAmong(leader)
-		tracer.home.Store(home)
+		local := localMemberAmong(leader)
+		tracer.home.Store(local)
 		r := &request{outlier: true, why: keepSlow, trip: Trip{
 			Method: "/etcdserverpb.KV/Put", Arrived: ms(0), Queued: ms(1), Taken: ms(2), Handed: ms(3), Done: ms(899),
 			Ended: ms(900), unappended: true, leader: leader,
 		}}
-		l := lookup{Tracer: tracer, home: home, members: home.Members()}
+		l := lookup{Tracer: tracer, local: local, members: local.Members()}
 		l.judge(r, &evidence{trip: &r.trip, self: 1, leader: leader})
 		tracer.judgeSamples(t.Context(), map[*request]time.Duration{r: time.Second}, false)
 		if want := map[uint64]string{2: "m2", 0xa: "a", 0xb: "b", 0xc: "c"}[leader]; r.where != want {
@@ -59,18 +59,18 @@ func TestSeriesAboutRemovedMembersAreBounded(t *testing.T) {
 }
 
 func TestTracerForgetsRemovedMembers(t *testing.T) {
-	tracer, home := NewTracer(Config{}), homeAmong(1)
+	tracer, local := NewTracer(Config{}), localMemberAmong(1)
 	spared := map[uint64]int64{2: Clock() + int64(time.Hour), 3: Clock()}
-	l := lookup{Tracer: tracer, home: home, members: home.Members(), spared: spared}
+	l := lookup{Tracer: tracer, local: local, members: local.Members(), spared: spared}
 	l.askPeers(t.Context(), 1, nil)
 	if len(spared) != 1 || spared[2] == 0 {
 		t.Errorf("the spared members are %v, want only 2", spared)
 	}
 
-	entries := home.Trails.Entries
+	entries := local.Trails.Entries
 	entries.SnapshotSent(2, 7)
 	entries.SnapshotSent(3, 8)
-	new(spanBuilder).refresh(tracer, home)
+	new(spanBuilder).refresh(tracer, local)
 	if want := map[uint64]uint64{2: 7}; !maps.Equal(entries.skipped, want) {
 		t.Errorf("the skipped entries are %v, want %v", entries.skipped, want)
 	}

@@ -134,12 +134,12 @@ func TestASlowPeerDoesNotMakeOutliersPileUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ms := newMembers(t, func(c *Config) { c.Exporter = nil })
 		x := ms.tracers[0]
-		home := *x.home.Load()
-		home.Ask = func(ctx context.Context, id uint64, question []byte) ([]byte, error) {
+		local := *x.home.Load()
+		local.Ask = func(ctx context.Context, id uint64, question []byte) ([]byte, error) {
 			time.Sleep(askMax * 9 / 10)
 			return ms.ask(ctx, id, question)
 		}
-		x.Settle(home)
+		x.Settle(local)
 		ms.run(func() {
 			for i := range uint64(20 * tailPerSecond) {
 				x.Finish(new(ms.write(i+1, 101*time.Millisecond)))

@@ -7,10 +7,10 @@ import "cmp"
 // peerWrite builds this member's part of a write.
 func (b *spanBuilder) peerWrite(p *pendingPart) {
 	story := b.storyOf(p.term, p.index)
-	if story.Append.Out == 0 && b.home.Trails.Append.newest().Last < p.index { // replicate is still at it
+	if story.Append.Out == 0 && b.local.Trails.Append.newest().Last < p.index { // replicate is still at it
 		now := Stamp{In: b.now, Out: b.now}
 		story = &Story{Append: Stamp{In: p.since, Out: b.now}, Persist: now, Commit: now, Apply: now, unfinished: true}
-		if leader := b.home.Leader(); leader != b.home.ID {
+		if leader := b.local.Leader(); leader != b.local.ID {
 			story.Append.Peer = leader
 		}
 	}
@@ -44,7 +44,7 @@ func (b *spanBuilder) peerWrite(p *pendingPart) {
 		b.markMissing(b.untraced(p.index, true))
 	} else if story.Append.Out == 0 { // the ring buffers no longer reach back that far
 		b.t.counters.droppedPart(dropStamps, false)
-		b.markMissing([]uint64{b.home.ID})
+		b.markMissing([]uint64{b.local.ID})
 	}
 	b.stages(parent, story)
 	b.lateSync(parent, story)
@@ -85,6 +85,6 @@ func (b *spanBuilder) heartbeat(quorum [8]byte, st Stamp) {
 		b.add(quorum, spanHeartbeat, 0, st.In, st.Out)
 		b.text("member", b.t.cfg.Name)
 		b.number("raft.term", int64(st.Term))
-		b.text("peer", b.t.name(b.home, b.members, st.Peer))
+		b.text("peer", b.t.name(b.local, b.members, st.Peer))
 	}
 }

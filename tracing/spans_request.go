@@ -30,7 +30,7 @@ func (b *spanBuilder) request(p *pendingPart, story *Story) {
 		b.round(r, b.find(partBarrier, first, parent))
 	}
 	if trip.Lease != 0 {
-		if st, ok := b.home.Trails.Expire.Find(uint64(trip.Lease)); ok {
+		if st, ok := b.local.Trails.Expire.Find(uint64(trip.Lease)); ok {
 			b.add(parent, spanExpire, 0, st.In, st.Out)
 			b.number("lease", trip.Lease)
 		}
@@ -191,8 +191,8 @@ func (b *spanBuilder) round(r *request, barrier [8]byte) {
 		return
 	}
 	quorum := round.child(r.leader, partQuorum, 0).Span
-	if r.leader != b.home.ID {
-		b.heartbeat(quorum, b.home.Trails.heartbeat(r.round.Term, r.round.Heartbeat))
+	if r.leader != b.local.ID {
+		b.heartbeat(quorum, b.local.Trails.heartbeat(r.round.Term, r.round.Heartbeat))
 	} else if r.round.Out != 0 {
 		b.quorum(round.Span, r.round)
 		b.newest().ID = quorum
@@ -203,7 +203,7 @@ func (b *spanBuilder) round(r *request, barrier [8]byte) {
 // trace, because it comes up to a second after the response and would pass for the request's duration.
 func (b *spanBuilder) flush(from [8]byte, index uint64) {
 	var st Stamp
-	b.home.Trails.Flush.Each(index, func(older Stamp) bool {
+	b.local.Trails.Flush.Each(index, func(older Stamp) bool {
 		st = older
 		return true
 	})

@@ -37,8 +37,8 @@ func TestARefusalSaysWhyAndIsNotUnfinished(t *testing.T) {
 }
 
 func TestASlowLoginHasNoHeartbeatWithoutAParent(t *testing.T) {
-	b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: NewTrails(0)}}
-	b.home.Trails.Heartbeat.Record(Stamp{Term: 3, First: 5, Last: 5, In: 2, Out: 3})
+	b := &spanBuilder{t: NewTracer(Config{}), local: &Home{ID: 1, Trails: NewTrails(0)}}
+	b.local.Trails.Heartbeat.Record(Stamp{Term: 3, First: 5, Last: 5, In: 2, Out: 3})
 	for index, want := range []string{spanHeartbeat, spanRound} {
 		trip := Trip{Asked: 1, Confirmed: 4, Round: 1, Index: uint64(index)}
 		b.round(&request{trip: trip, leader: 2, round: Stamp{Term: 3, Heartbeat: 5}}, [8]byte{1})

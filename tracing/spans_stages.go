@@ -93,7 +93,7 @@ func (b *spanBuilder) persist(parent [8]byte, n int, pieces []piece, batch *Stam
 // It makes none unless a watcher was waiting for the event. Without watchers the stage handles events at its next
 // tick, and a watcher that starts later reads them from history; neither is part of the request's latency.
 func (b *spanBuilder) watch(apply [8]byte, p *pendingPart, story *Story) {
-	trails, revision := b.home.Trails, b.revisionOf(p)
+	trails, revision := b.local.Trails, b.revisionOf(p)
 	if revision <= 0 {
 		return
 	}

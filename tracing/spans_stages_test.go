@@ -13,7 +13,7 @@ import (
 
 // build returns the spans of a request on a single member, in the times of its stamps.
 func build(trip Trip, own Story, trails *Trails) *spanBuilder {
-	b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: trails}}
+	b := &spanBuilder{t: NewTracer(Config{}), local: &Home{ID: 1, Trails: trails}}
 	b.request(new(b.t.partOf(&request{trip: trip})), &own)
 	return b
 }

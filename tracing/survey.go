@@ -126,12 +126,12 @@ func (t *Tracer) runSurvey(ctx context.Context) {
 // judgeSamples divides the waiting that each sample stands for among its culprits.
 func (t *Tracer) judgeSamples(ctx context.Context, samples map[*request]time.Duration, ask bool) {
 	defer t.recoverFault(false)
-	home := t.home.Load()
-	if home == nil {
+	local := t.home.Load()
+	if local == nil {
 		return
 	}
-	l := lookup{Tracer: t, home: home, members: home.Members(), wall: wallOffset(), spared: t.survey.spared}
-	leader, rounds := home.Leader(), roundIndex{trail: home.Trails.Round}
+	l := lookup{Tracer: t, local: local, members: local.Members(), wall: wallOffset(), spared: t.survey.spared}
+	leader, rounds := local.Leader(), roundIndex{trail: local.Trails.Round}
 	for r := range samples {
 		s := &subject{requests: []*request{r}}
 		l.prepare(s, leader, rounds.find(r.trip.Round))

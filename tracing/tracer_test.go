@@ -623,7 +623,7 @@ func TestKeepRefuses(t *testing.T) {
 
 func FuzzKeep(f *testing.F) {
 	f.Add([]byte(`{"v":1,"compact":1,"from":2,"ask":[{"c":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGAE=","t":3,"i":7,"r":1,"rev":9}]}`))
-	f.Add(encodeCompact(&wireAnswers{List: randomAnswers(1).List[:1]}))
+	f.Add(encodeCompact(&wireAnswers{List: randomResponse(1).List[:1]}))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if _, list, err := decodeQuestions(body); err == nil && len(list) > questionsMax {
 			t.Errorf("%d questions", len(list))

@@ -95,8 +95,8 @@ func (w *worker) sleepWhileIdle(ctx context.Context, ticker *periodic.Ticker) {
 
 func (w *worker) tick() {
 	w.ticks = [2]int64{Clock(), w.ticks[0]}
-	if home := w.home.Load(); home != nil && w.buffer != nil {
-		w.watched = [3]int64{int64(home.Trails.Watch.newest().Last), w.watched[0], w.watched[1]}
+	if local := w.home.Load(); local != nil && w.buffer != nil {
+		w.watched = [3]int64{int64(local.Trails.Watch.newest().Last), w.watched[0], w.watched[1]}
 	}
 }
 
@@ -138,14 +138,14 @@ func (w *worker) selectOutliers() {
 
 // pass exports the finished parts, and starts a lookup for those that need the other members.
 func (w *worker) pass(ctx context.Context) {
-	home := w.home.Load()
-	if home == nil {
-		home = &Home{Trails: &Trails{}, Leader: func() uint64 { return 0 }, Members: func() []Fellow { return nil }}
+	local := w.home.Load()
+	if local == nil {
+		local = &Home{Trails: &Trails{}, Leader: func() uint64 { return 0 }, Members: func() []Fellow { return nil }}
 	}
-	w.applied, w.flushed, w.exemplars = home.Trails.Apply.newest().Last, home.Trails.Flush.newest().Last, 0
-	w.synced = home.Trails.Persist.newest().Last
-	w.builder.refresh(w.Tracer, home)
-	next, kept := lookup{Tracer: w.Tracer, home: home, spared: w.spared}, w.pending[:0]
+	w.applied, w.flushed, w.exemplars = local.Trails.Apply.newest().Last, local.Trails.Flush.newest().Last, 0
+	w.synced = local.Trails.Persist.newest().Last
+	w.builder.refresh(w.Tracer, local)
+	next, kept := lookup{Tracer: w.Tracer, local: local, spared: w.spared}, w.pending[:0]
 	for i := range w.pending {
 		switch p := &w.pending[i]; {
 		case p.request != nil && p.request.needsLookup():

@@ -15,8 +15,8 @@ import (
 // member. It does not follow a restart.
 //
 // cfg supplies options such as a user name and password, and may be empty. It must not set Endpoints or TLS. The client
-// has no special rights: with authentication enabled, it needs a user like any other. Its calls wait until the member
-// is ready, and all go to this member, even those that name an endpoint, such as Status and Defragment.
+// has no special permissions: with authentication enabled, it needs a user like any other. Its calls wait until the
+// member is ready, and all go to this member, even those that name an endpoint, such as Status and Defragment.
 func (m *Member) NewClient(cfg clientv3.Config) (*clientv3.Client, error) {
 	if len(cfg.Endpoints) > 0 || cfg.TLS != nil || cfg.AutoSyncInterval != 0 {
 		return nil, errors.New("an in-process client takes no Endpoints, TLS or AutoSyncInterval")

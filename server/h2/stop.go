@@ -2,9 +2,9 @@ package h2
 
 import "time"
 
-// stopPatience replaces drainPatience when the server stops. It allows for two round trips of a long link. A call that
+// stopTimeout replaces drainPatience when the server stops. It allows for two round trips of a long link. A call that
 // arrives later is declared unprocessed, so its client can repeat it.
-const stopPatience = 300 * time.Millisecond
+const stopTimeout = 300 * time.Millisecond
 
 // Busy reports, during GracefulStop, whether a call that is not open-ended is in flight or may still arrive.
 func (s *Server) Busy() bool {
@@ -61,6 +61,6 @@ func (c *conn) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.phase == warned && !c.closed {
-		c.leave.Reset(stopPatience)
+		c.leave.Reset(stopTimeout)
 	}
 }

@@ -5,6 +5,7 @@
 // millisecond is still a core less. So long work does two things. It lets others in often, which costs nothing
 // where nobody waits. And while requests keep coming it rests for as long as it works: it takes twice as long
 // then, and they find a core. A member that nobody asks for anything works on at full speed.
+//
 // A large response rests much less, because a client is waiting for it too. With four cores or more, nothing rests:
 // requests find another core, and a rest would only leave this one idle.
 package courtesy

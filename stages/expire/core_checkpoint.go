@@ -212,7 +212,7 @@ func (c *core) takenBack(l *lease, now int64) {
 	switch {
 	case len(l.renewals) == 0:
 	case l.lives(now):
-		c.lengthen(l, now) // the client counts from the answer
+		c.lengthen(l, now) // the client counts from the response
 		c.answerAll(l.renewals, answer{granted: l.ttl})
 	default:
 		l.waiters = append(l.waiters, l.renewals...)

@@ -23,7 +23,8 @@ func changeValue(t *testing.T, l *lab) func() {
 		l.retry(t, clientv3.OpPut(fmt.Sprint("padded/", i), fmt.Sprint("padded value ", i, strings.Repeat(".", 8<<10))))
 	}
 	l.awaitApplied(t)
-	testkit.Wait{Limit: patience, Pause: 200 * time.Millisecond, Attempt: patience}.Until(t, func(ctx context.Context) error {
+	wait := testkit.Wait{Limit: waitTimeout, Pause: 200 * time.Millisecond, Attempt: waitTimeout}
+	wait.Until(t, func(ctx context.Context) error {
 		_, err := l.client.Defragment(ctx, l.last.Client)
 		return err
 	})

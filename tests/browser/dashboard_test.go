@@ -38,7 +38,8 @@ func (l *lab) checkDashboard(t *testing.T) {
 	testkit.Check(t, json.Unmarshal(text, &dashboard))
 	variables := strings.NewReplacer(
 		"$job", "etcd", "$instance", ".*", "$mailbox", ".*", "$top", "5", "$__rate_interval", "1m", "$__range", "5m")
-	testkit.Wait{Limit: patience, Pause: time.Second, Attempt: patience}.Until(t, func(ctx context.Context) (wrong error) {
+	wait := testkit.Wait{Limit: waitTimeout, Pause: time.Second, Attempt: waitTimeout}
+	wait.Until(t, func(ctx context.Context) (wrong error) {
 		for _, p := range dashboard.Panels {
 			for _, target := range p.Targets {
 				var data struct {

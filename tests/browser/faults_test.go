@@ -328,7 +328,7 @@ func refuseSnapshots(t *testing.T, l *lab) func() {
 	l.lead(t, l.first)
 	l.Links.DisturbSnapshots(l.last.Name, process.SnapshotsRefused)
 	l.Links.Isolate(l.last.Name)
-	testkit.Wait{Limit: patience, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
+	testkit.Wait{Limit: waitTimeout, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
 		if kinds, _ := l.status(ctx, t, l.first); !slices.Contains(kinds, "no-failure-tolerated") {
 			return errors.New("the leader still keeps its log for the member")
 		}
@@ -374,7 +374,7 @@ func nearQuota(t *testing.T, l *lab) func() {
 
 // awaitApplied waits until the last member has applied all earlier writes.
 func (l *lab) awaitApplied(t *testing.T) {
-	_, err := testkit.Connect(t, l.last).Get(testkit.Within(t, patience), "load")
+	_, err := testkit.Connect(t, l.last).Get(testkit.Within(t, waitTimeout), "load")
 	testkit.Check(t, err)
 }
 
@@ -443,7 +443,7 @@ func securePeer(t *testing.T, l *lab) func() {
 	secure := strings.Replace(l.last.Peer, "http:", "https:", 1)
 	var undo func()
 	// A member that misses too much during its restart needs a snapshot, which cannot reach it. It then serves nothing.
-	testkit.Wait{Limit: 3 * patience, Pause: time.Second, Attempt: patience}.Until(t, func(context.Context) error {
+	testkit.Wait{Limit: 3 * waitTimeout, Pause: time.Second, Attempt: waitTimeout}.Until(t, func(context.Context) error {
 		l.awaitApplied(t)
 		undo = l.restart(t, "--listen-peer-urls="+secure, "--initial-advertise-peer-urls="+secure)
 		attempt, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -458,7 +458,8 @@ func securePeer(t *testing.T, l *lab) func() {
 		}
 		return err
 	})
-	testkit.Wait{Limit: patience, Pause: 50 * time.Millisecond}.Log(t, l.last, "does not listen at its stored peer URL", 1)
+	wait := testkit.Wait{Limit: waitTimeout, Pause: 50 * time.Millisecond}
+	wait.Log(t, l.last, "does not listen at its stored peer URL", 1)
 	return undo
 }
 
@@ -488,7 +489,7 @@ func holdConnections(t *testing.T, l *lab) func() {
 	l.last.Under = usual
 	for range 90 {
 		client := testkit.Connect(t, l.last)
-		_, err := client.Get(testkit.Within(t, patience), "load")
+		_, err := client.Get(testkit.Within(t, waitTimeout), "load")
 		testkit.Check(t, err)
 		undo = then(func() { _ = client.Close() }, undo)
 	}
@@ -503,7 +504,7 @@ func delayRevocations(t *testing.T, l *lab) func() {
 	}
 	setRate("1")
 	for range 1300 {
-		_, err := l.client.Grant(testkit.Within(t, patience), 2)
+		_, err := l.client.Grant(testkit.Within(t, waitTimeout), 2)
 		testkit.Check(t, err)
 	}
 	return func() { setRate("1000") }
@@ -513,7 +514,7 @@ func delayRevocations(t *testing.T, l *lab) func() {
 func leakView(t *testing.T, l *lab) func() {
 	undo := l.restartPatched(t, "server/rpc/maintenance.go", "defer v.Release()\n\thash,", "hash,")
 	l.awaitApplied(t)
-	_, err := testkit.Connect(t, l.last).HashKV(testkit.Within(t, patience), l.last.Client, 0)
+	_, err := testkit.Connect(t, l.last).HashKV(testkit.Within(t, waitTimeout), l.last.Client, 0)
 	testkit.Check(t, err)
 	return undo
 }

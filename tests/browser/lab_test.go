@@ -105,7 +105,7 @@ func every(interval time.Duration, work func(context.Context)) (stop func()) {
 
 // lead makes d the leader.
 func (l *lab) lead(t *testing.T, d *process.Daemon) {
-	testkit.Wait{Limit: patience, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
+	testkit.Wait{Limit: waitTimeout, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
 		leader, err := l.Leader(ctx)
 		if err != nil || leader == d {
 			return err
@@ -133,7 +133,7 @@ func (l *lab) restart(t *testing.T, flags ...string) (undo func()) {
 // replace puts a file with other content in the place of a file or directory.
 func (l *lab) replace(t *testing.T, setting, content string) (undo func()) {
 	path := l.path(setting)
-	testkit.Wait{Limit: patience}.Until(t, func(context.Context) error {
+	testkit.Wait{Limit: waitTimeout}.Until(t, func(context.Context) error {
 		if err := os.RemoveAll(path + ".kept"); err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func (l *lab) replace(t *testing.T, setting, content string) (undo func()) {
 		return os.WriteFile(path, []byte(content), 0o600) // the member may have made the directory again
 	})
 	return func() {
-		testkit.Wait{Limit: patience}.Until(t, func(context.Context) error {
+		testkit.Wait{Limit: waitTimeout}.Until(t, func(context.Context) error {
 			if err := os.RemoveAll(path); err != nil {
 				return err
 			}
@@ -171,7 +171,7 @@ func (l *lab) addJobs(t *testing.T, n int) (undo func()) {
 
 func (l *lab) retry(t *testing.T, op clientv3.Op) {
 	t.Helper()
-	testkit.Wait{Limit: patience, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
+	testkit.Wait{Limit: waitTimeout, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
 		_, err := l.client.Do(ctx, op)
 		return err
 	})

@@ -20,8 +20,8 @@ import (
 	"sluice/tests/testkit"
 )
 
-// patience is generous, because it only ends a failing test.
-const patience = 45 * time.Second
+// waitTimeout is generous, because it only ends a failing test.
+const waitTimeout = 45 * time.Second
 
 // A busy test machine is truly slow, and causes these findings and alerts without any fault. It can also make a member
 // or a backup late for a moment.
@@ -99,7 +99,7 @@ func (l *lab) status(ctx context.Context, t *testing.T, d *process.Daemon) (kind
 
 func (l *lab) awaitFault(t *testing.T, f fault) {
 	t.Helper()
-	wait := testkit.Wait{Limit: f.after + patience, Pause: 200 * time.Millisecond, Attempt: patience}
+	wait := testkit.Wait{Limit: f.after + waitTimeout, Pause: 200 * time.Millisecond, Attempt: waitTimeout}
 	wait.Until(t, func(ctx context.Context) error {
 		names, err := l.alerts.firing(ctx)
 		if f.alert != "" && !slices.Contains(names, f.alert) && !slices.Contains(names, f.alert+" "+f.kind) {
@@ -134,7 +134,7 @@ func (l *lab) awaitClear(t *testing.T) {
 // awaitNone waits until every alert and finding is among the excused ones, also on the page.
 func (l *lab) awaitNone(t *testing.T, excused []string) {
 	t.Helper()
-	wait := testkit.Wait{Limit: 2 * patience, Pause: 200 * time.Millisecond, Attempt: patience}
+	wait := testkit.Wait{Limit: 2 * waitTimeout, Pause: 200 * time.Millisecond, Attempt: waitTimeout}
 	wait.Until(t, func(ctx context.Context) error {
 		names, err := l.alerts.firing(ctx)
 		names = without(names, excused)

@@ -105,16 +105,16 @@ func acquiredBy(s queueService, r route) string {
 func (c *contender) attempt(
 	ctx context.Context, failure string, call func(context.Context, route) error,
 ) (route, error) {
-	patience := 200*time.Millisecond + c.upTo(600*time.Millisecond)
+	timeout := 200*time.Millisecond + c.upTo(600*time.Millisecond)
 	if c.rng.IntN(8) == 0 {
-		patience = c.upTo(50 * time.Millisecond)
+		timeout = c.upTo(50 * time.Millisecond)
 	}
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if c.rng.IntN(2) == 0 {
-		defer time.AfterFunc(patience, cancel).Stop()
+		defer time.AfterFunc(timeout, cancel).Stop()
 	} else {
-		limited, cancel = context.WithTimeout(limited, patience)
+		limited, cancel = context.WithTimeout(limited, timeout)
 		defer cancel()
 	}
 	r := c.routes[c.rng.IntN(len(c.routes))]

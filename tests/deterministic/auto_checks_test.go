@@ -11,8 +11,8 @@ import (
 	"sluice/stages/wire"
 )
 
-// operatorPatience is the number of election timeouts after which the operator gives up a cluster.
-const operatorPatience = 6
+// operatorTimeout is the number of election timeouts after which the operator gives up a cluster.
+const operatorTimeout = 6
 
 // errTrusted ends a run that has reached a documented limit, after which Raft guarantees nothing.
 var errTrusted = errors.New("two disks have taken the ID of a voter that an operator added")
@@ -214,7 +214,7 @@ func (s *autoSimulation) awaitVoters() {
 			obsolete[c]++
 			if obsolete[c] == 1 {
 				s.checkServesNothing(c)
-			} else if obsolete[c] > operatorPatience {
+			} else if obsolete[c] > operatorTimeout {
 				for _, v := range s.survivors(c) {
 					v.host.empty()
 				}
@@ -269,7 +269,7 @@ func (s *autoSimulation) checkServesNothing(c *cluster) {
 	s.count("--", "has lost its majority", c.id)
 	for _, p := range c.running() {
 		write, read := p.write(1), p.read()
-		s.after((operatorPatience-1)*election, func() {
+		s.after((operatorTimeout-1)*election, func() {
 			served := write.acknowledged || read.acknowledged
 			if served && c.history.membership() == before && !s.keepsMajority(c, before) {
 				s.fail("%s served a client after a majority was emptied", p.name)

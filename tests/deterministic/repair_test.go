@@ -73,8 +73,8 @@ func (t repairTransport) Request(
 	if donor == nil || s.now < s.link(to, t.member).cutUntil {
 		return nil, errors.New("unreachable")
 	}
-	if answer := donor.ports.Answers[name]; answer != nil {
-		response, err := answer(body)
+	if handler := donor.ports.Answers[name]; handler != nil {
+		response, err := handler(body)
 		return io.NopCloser(bytes.NewReader(response)), err
 	}
 	var response bytes.Buffer

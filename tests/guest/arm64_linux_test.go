@@ -23,8 +23,8 @@ func TestArm64ClusterSurvivesTheLossOfItsLeader(t *testing.T) {
 	c := testkit.StartCluster(t, testkit.Spec{
 		Programs: slices.Repeat([]string{program}, 3), Flags: []string{"--election-timeout=3000"},
 	})
-	ctx, client := testkit.Within(t, patience), testkit.Connect(t, c)
-	wait := testkit.Wait{Limit: patience, Attempt: 10 * time.Second, Pause: time.Second}
+	ctx, client := testkit.Within(t, hangTimeout), testkit.Connect(t, c)
+	wait := testkit.Wait{Limit: hangTimeout, Attempt: 10 * time.Second, Pause: time.Second}
 	const puts = 200
 	put := func(from, to int) {
 		for i := from; i < to; i++ {

@@ -106,7 +106,7 @@ func helmPrelude() string { return filepath.Join(process.Root(), "tests/guest/te
 
 // shell runs a script on the host after testdata/helm.sh. Its environment names no other cluster.
 func (c *cluster) shell(script string) ([]byte, error) {
-	cmd := exec.Command("timeout", fmt.Sprint(2*patience.Seconds()), "bash", "-c", script)
+	cmd := exec.Command("timeout", fmt.Sprint(2*hangTimeout.Seconds()), "bash", "-c", script)
 	cmd.Dir = c.dir
 	cmd.Env = []string{
 		"PATH=" + c.bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "KUBECONFIG=" + filepath.Join(c.dir, "kubeconfig"),

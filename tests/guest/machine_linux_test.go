@@ -95,7 +95,7 @@ func boot(t *testing.T, mode bootMode, files string, qemuArgs ...string) *machin
 // readUntil returns the output before the next line that starts with mark, and the rest of that line.
 func (m *machine) readUntil(t *testing.T, mark string) (before, rest string) {
 	t.Helper()
-	must(t, m.agent.SetReadDeadline(time.Now().Add(patience)))
+	must(t, m.agent.SetReadDeadline(time.Now().Add(hangTimeout)))
 	var out strings.Builder
 	for {
 		line, err := m.output.ReadString('\n')

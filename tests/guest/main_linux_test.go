@@ -15,8 +15,8 @@ var (
 	releaseDir = flag.String("release", "", "use the release in this `directory`, absolute or relative to the clone")
 )
 
-// patience is a deadline that only a hang reaches.
-const patience = 20 * time.Minute
+// hangTimeout is a deadline that only a hang reaches.
+const hangTimeout = 20 * time.Minute
 
 var must = testkit.Check
 

@@ -76,7 +76,7 @@ func (r *powerRig) stallFlush(t *testing.T) {
 	select {
 	case <-r.diskStopped:
 		time.Sleep(time.Second)
-	case <-time.After(patience):
+	case <-time.After(hangTimeout):
 		t.Fatal("the guest does not flush its disk")
 	}
 }

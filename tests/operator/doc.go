@@ -22,7 +22,7 @@
 //
 // A sole voter's disk is never rolled back, because nobody could notice that. The archive is a directory, which some
 // seeds serve over S3. It is unreachable while it is renamed. The second writer has other peer URLs than the cluster
-// that it copies. A clock changes only at a restart. A full volume needs the right to mount.
+// that it copies. A clock changes only at a restart. A full volume needs permission to mount.
 //
 //	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 1000 -seeds 100 -parallel 6 -timeout 1h
 //	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 17 -seeds 1 -v -logs /tmp/members

@@ -25,8 +25,8 @@ import (
 
 const (
 	machinesMax = 14
-	// patience is how long the operator waits before looking for a slip.
-	patience = 6 * time.Second
+	// progressTimeout is how long the operator waits before looking for a slip.
+	progressTimeout = 6 * time.Second
 )
 
 // operator runs one cluster.
@@ -290,7 +290,7 @@ func (o *operator) until(what string, done func() bool) {
 	for began, read := time.Now(), time.Now(); !done(); time.Sleep(50*time.Millisecond + time.Since(began)/50) {
 		exited := slices.IndexFunc(o.members, (*machine).exited)
 		switch {
-		case o.undo != nil && (exited >= 0 || time.Since(began) > patience):
+		case o.undo != nil && (exited >= 0 || time.Since(began) > progressTimeout):
 			o.audit()
 			o.correct()
 			o.await(o.victim) // which the correction may have restarted
@@ -299,7 +299,7 @@ func (o *operator) until(what string, done func() bool) {
 			o.fail("check 4: the operator waits in vain for %s", what)
 		case exited >= 0:
 			o.revive(o.members[exited])
-		case time.Since(read) > patience/2 && o.undo == nil:
+		case time.Since(read) > progressTimeout/2 && o.undo == nil:
 			o.runPrintedCommands()
 			o.followAdvice()
 			read = time.Now()

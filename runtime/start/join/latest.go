@@ -196,11 +196,11 @@ const listingMax = 10 * time.Second
 
 // notePassedOver adds to the notice what a founder without latest does not restore, and finds the revision to exceed.
 func (s *Seeker) notePassedOver(ctx context.Context, first *restore.First, source restore.Config, peers []applicant) {
-	patience := restorable.GlanceMax
+	timeout := restorable.GlanceMax
 	if source.BumpByClock {
-		patience = listingMax
+		timeout = listingMax
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	states, err := s.savedStates(ctx, peers)
 	if errors.Is(err, errNoDirectory) {

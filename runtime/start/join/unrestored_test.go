@@ -26,11 +26,11 @@ func TestOnlyAPlaceThatMayHoldAStateStopsAFounder(t *testing.T) {
 		loop: true,
 	} {
 		for _, places := range []restorable.Places{{BackupDir: path}, {Archive: store.Location{URL: path}}} {
-			patience := time.Minute
+			timeout := time.Minute
 			if refused {
-				patience = 100 * time.Millisecond // the archive retries for several seconds
+				timeout = 100 * time.Millisecond // the archive retries for several seconds
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			err := CheckNothingSaved(ctx, "m1", places)
 			cancel()
 			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "m1 cannot list its") {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// The pause between two listings doubles from pauseMin to pauseMax while the answer stays the same. After a slow
+	// The pause between two listings doubles from pauseMin to pauseMax while the result stays the same. After a slow
 	// listing, it is costFactor times as long as that took, up to slowPauseMax.
 	pauseMin, pauseMax, slowPauseMax = time.Second, time.Minute, 10 * time.Minute
 	costFactor                       = 20

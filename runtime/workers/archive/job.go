@@ -33,9 +33,9 @@ func (j *job) fail(now time.Time, err error, delayMax time.Duration) {
 }
 
 // trouble returns what is wrong with the job, and whether that has lasted so long that another member should try. A job
-// that has run for patience counts as hung, because a dead mount returns no error.
-func (j *job) trouble(now time.Time, patience time.Duration) (text string, lasting bool) {
-	hung := j.busy && now.Sub(j.began) >= patience
+// that has run for timeout counts as hung, because a dead mount returns no error.
+func (j *job) trouble(now time.Time, timeout time.Duration) (text string, lasting bool) {
+	hung := j.busy && now.Sub(j.began) >= timeout
 	switch {
 	case j.failure != nil:
 		return j.failure.Error(), hung || now.Sub(j.failedAt) >= failingAfter

@@ -29,7 +29,7 @@ func isSmallKubernetesUpdate(v *mvcc.View, op wire.RequestOp) bool {
 		!isKubernetesObject(put.Value) {
 		return false
 	}
-	// If the key is gone, the compare fails, and that is the answer that the API server needs.
+	// If the key is gone, the compare fails, and that is the response that the API server needs.
 	missing, added := v.Growth(put)
 	return missing > 0 || added <= updateGrowthMax
 }

@@ -93,12 +93,12 @@ func writeConcurrently(t *testing.T, r *rand.Rand, m *member) (puts int64) {
 	defer clients.Wait()
 	for client := range 1 + r.IntN(6) {
 		g := generator{Rand: r, client: client}
-		op, patience := g.op(2), time.Duration(r.IntN(12))*time.Millisecond
+		op, timeout := g.op(2), time.Duration(r.IntN(12))*time.Millisecond
 		puts += g.puts
 		clients.Go(func() {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			defer time.AfterFunc(patience, cancel).Stop()
+			defer time.AfterFunc(timeout, cancel).Stop()
 			err := m.write(ctx, op)
 			refused := errors.Is(err, propose.ErrPrefixQuota) && g.puts > 0
 			if err != nil && !refused && !errors.Is(err, propose.ErrCanceled) && !errors.Is(err, context.Canceled) {

@@ -63,7 +63,7 @@ type status struct {
 // effects are the core's outputs, in the order in which the shell carries them out.
 type effects struct {
 	expect    *round // take a view at this round's entry
-	answered  *report
+	response  *report
 	mismatch  *verdict
 	raise     fence.Reason
 	detail    string // for raise
@@ -98,8 +98,8 @@ type core struct {
 
 	// As a participant.
 	leader      uint64 // of the latest announcement
-	answer      report // to the latest round
-	answeredAt  time.Time
+	response    report // to the latest round
+	respondedAt time.Time
 	strikes     int
 	covered     coverage
 	sawMismatch bool // in the current pass
@@ -155,7 +155,7 @@ func (c *core) observe(s *situation) {
 	if s.installs == c.installs {
 		return
 	}
-	c.installs, c.strikes, c.answer.Token = s.installs, 0, 0
+	c.installs, c.strikes, c.response.Token = s.installs, 0, 0
 	if s.fenced {
 		c.wanted, c.askAt, c.backoff = true, s.now, 0
 	}
@@ -189,10 +189,10 @@ func (c *core) checked(s *situation, r report, installs int) {
 	}
 	switch {
 	case r.Token == 0:
-		c.out.answered = &r
+		c.out.response = &r
 		c.checkedSelf(s, &r)
-	case r.Index > c.answer.Index:
-		c.answer, c.answeredAt, c.out.answered = r, s.now, &r
+	case r.Index > c.response.Index:
+		c.response, c.respondedAt, c.out.response = r, s.now, &r
 		c.send(c.leader, message{Report: &r})
 	}
 }
@@ -208,7 +208,7 @@ func (c *core) conclude(s *situation, v *verdict) {
 		c.status.mismatch, c.self.failed, c.out.mismatch = true, false, v
 	}
 	// The verdict on an earlier round is void: this member has since voted as an unfenced one.
-	if own := v.reportOf(c.id); own != nil && own.Token == c.answer.Token {
+	if own := v.reportOf(c.id); own != nil && own.Token == c.response.Token {
 		c.weigh(s, v, j, own)
 	}
 	if v.Ended {
@@ -255,7 +255,7 @@ func (c *core) extend(r round, own *report) {
 	next := c.covered
 	switch {
 	case r.first():
-		next = coverage{began: c.answeredAt, fenced: true}
+		next = coverage{began: c.respondedAt, fenced: true}
 	case next.began.IsZero() || next.whole || next.next.Before(r.Start) || r.Start.Last < next.next.Last:
 		return
 	}

@@ -106,15 +106,15 @@ func (c *cluster) step(m *fakeMember, input func(*situation)) {
 }
 
 func (c *cluster) check(m *fakeMember, r round) {
-	answer := report{Token: r.Token, Index: c.index, Membership: c.situation(m).membership}
-	answer.Digest.Bytes = r.Bytes
+	response := report{Token: r.Token, Index: c.index, Membership: c.situation(m).membership}
+	response.Digest.Bytes = r.Bytes
 	if r.Start.Revision < 2 {
-		answer.Digest.Next = mvcc.Position{Revision: r.Start.Revision + 1, Last: 2}
+		response.Digest.Next = mvcc.Position{Revision: r.Start.Revision + 1, Last: 2}
 	}
 	if m.alter != nil {
-		m.alter(r.Start.Revision, &answer)
+		m.alter(r.Start.Revision, &response)
 	}
-	c.step(m, func(s *situation) { m.checked(s, answer, m.installs) })
+	c.step(m, func(s *situation) { m.checked(s, response, m.installs) })
 }
 
 func (c *cluster) run(d time.Duration) {
@@ -218,7 +218,7 @@ func TestMemberWithAnotherMembershipIsToldToStop(t *testing.T) {
 		s.membership = odd
 		m.checked(s, report{Token: index + 1, Index: index + 1, Membership: odd}, 0)
 		m.conclude(s, &verdict{Index: index + 1, Announced: majority.Voters, Reports: []report{
-			{Member: 1, Membership: majority}, {Member: 2, Membership: majority}, m.answer,
+			{Member: 1, Membership: majority}, {Member: 2, Membership: majority}, m.response,
 		}})
 	}
 	if m.out.raise != fence.MembershipDiffers {
@@ -259,11 +259,11 @@ func TestMismatchIsOnlyReported(t *testing.T) {
 	}
 }
 
-func TestVerdictIsVoidAfterALaterAnswerOrASnapshot(t *testing.T) {
+func TestVerdictIsVoidAfterALaterResponseOrASnapshot(t *testing.T) {
 	for name, between := range map[string]func(*fakeMember, *situation){
-		"":             func(*fakeMember, *situation) {},
-		"later answer": func(m *fakeMember, s *situation) { m.checked(s, report{Token: 9, Index: 9}, 0) },
-		"snapshot":     func(_ *fakeMember, s *situation) { s.installs++ },
+		"":               func(*fakeMember, *situation) {},
+		"later response": func(m *fakeMember, s *situation) { m.checked(s, report{Token: 9, Index: 9}, 0) },
+		"snapshot":       func(_ *fakeMember, s *situation) { s.installs++ },
 	} {
 		c := newCluster(3, testInterval)
 		m := c.members[2]
@@ -271,7 +271,7 @@ func TestVerdictIsVoidAfterALaterAnswerOrASnapshot(t *testing.T) {
 		for index := range uint64(2) {
 			m.checked(s, report{Token: index + 1, Index: index + 1, Membership: s.membership, Fault: "fault"}, 0)
 			v := &verdict{Index: index + 1, Announced: s.announced, Reports: []report{
-				{Member: 1, Membership: s.membership}, {Member: 2, Membership: s.membership}, m.answer,
+				{Member: 1, Membership: s.membership}, {Member: 2, Membership: s.membership}, m.response,
 			}}
 			if index == 1 {
 				between(m, s)
@@ -363,8 +363,8 @@ func TestIntervalZeroTakesNoPart(t *testing.T) {
 	c.restart(m, 0)
 	c.run(testInterval + time.Minute)
 	c.expectRounds(t, 0, 1, 2)
-	if m.answer.Index != 0 {
-		t.Errorf("answered %+v", m.answer)
+	if m.response.Index != 0 {
+		t.Errorf("responded with %+v", m.response)
 	}
 	c.members[0].wanted = true
 	c.run(time.Minute)

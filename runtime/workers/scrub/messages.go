@@ -38,7 +38,7 @@ type round struct {
 
 func (r round) first() bool { return r.Start == mvcc.Position{} }
 
-// report is a member's answer to a round.
+// report is a member's response to a round.
 type report struct {
 	Member     uint64       `json:"member"`
 	Token      uint64       `json:"token"`

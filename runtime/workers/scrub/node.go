@@ -166,7 +166,7 @@ func (n *Node) step(now time.Time, input func(*situation)) {
 		n.expected.set(*out.expect)
 	}
 	n.record(out)
-	n.logProgress(now, out.answered)
+	n.logProgress(now, out.response)
 	if out.raise != "" {
 		n.cfg.Fence.Raise(out.raise, out.detail)
 	}
@@ -228,7 +228,7 @@ func (n *Node) logProgress(now time.Time, r *report) {
 
 // record logs and counts the effects.
 func (n *Node) record(out effects) {
-	if r := out.answered; r != nil {
+	if r := out.response; r != nil {
 		n.cfg.Metrics.Rounds.Add(1)
 		if r.Abstained != "" {
 			n.cfg.Metrics.Abstentions.Add(1)

@@ -114,8 +114,8 @@ func (w *world) prepare(line string) {
 	}
 }
 
-// shell runs a script. patience limits its function await.
-func (w *world) shell(line string, patience time.Duration) (status int, stdout, stderr string) {
+// shell runs a script. timeout limits its function await.
+func (w *world) shell(line string, timeout time.Duration) (status int, stdout, stderr string) {
 	prelude, err := os.ReadFile("testdata/prelude.sh")
 	testkit.Check(w, err)
 	ctx, cancel := context.WithTimeout(w.Context(), scriptTimeout)
@@ -123,7 +123,7 @@ func (w *world) shell(line string, patience time.Duration) (status int, stdout, 
 	var out, errs strings.Builder
 	cmd := exec.CommandContext(ctx, "bash", "--norc", "-c", string(prelude)+line)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = w.dir, &out, &errs
-	cmd.Env = append(w.env, "TMPDIR="+testkit.ShortDir(w), fmt.Sprint("PATIENCE=", patience.Seconds()))
+	cmd.Env = append(w.env, "TMPDIR="+testkit.ShortDir(w), fmt.Sprint("TIMEOUT=", timeout.Seconds()))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	_ = cmd.Run() // the status is -1 if it did not start or end

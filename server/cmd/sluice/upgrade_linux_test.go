@@ -26,14 +26,14 @@ var upgradeScripts = []script{
 	{in: empty, match: `"unreachable"`, want: `1 ["unreachable"]`, long: true,
 		run: threeMembers + "kill -STOP ${pids[3]}; " +
 			`named() { sluice status --endpoints 127.0.0.1:5011 -o json | grep -q 'kind": "unreachable'; }; ` +
-			"PATIENCE=120 await named; timeout $PATIENCE sluice status --timeout 1h -o json >$TMPDIR/out.json; " +
+			"TIMEOUT=120 await named; timeout $TIMEOUT sluice status --timeout 1h -o json >$TMPDIR/out.json; " +
 			"status=$?; grep -o 'kind.*' $TMPDIR/out.json; exit $status"},
 	{in: stopped, want: "0", long: true,
 		run: "export ETCD_ARCHIVE_URL=$TMPDIR/a; mkdir $TMPDIR/a; member 1; member 2; " +
 			"member 3 --quota-backend-bytes 4000000000 --election-timeout 2000 --archive-keep 200h; formed; " +
 			"seen() { sluice status --endpoint 127.0.0.1:5011 -o json >$TMPDIR/out.json; " +
 			`(($(grep -c '"reach": "live"' $TMPDIR/out.json) >= 3)); }; ` +
-			"PATIENCE=120 await seen && await sluice status --endpoint 127.0.0.1:5011"},
+			"TIMEOUT=120 await seen && await sluice status --endpoint 127.0.0.1:5011"},
 	{in: stopped, match: "differ in max-learners", want: "1 [differ in max-learners]", long: true,
 		run: "member 1; member 2; member 3 --max-learners 2; formed; cd $TMPDIR; " +
 			"named() { sluice status >out; echo $? >status; grep differ out; }; await named; exit $(<status)"},
@@ -61,7 +61,7 @@ var upgradeScripts = []script{
 			"etcdctl user add root:p --command-timeout 1m; etcdctl auth enable --command-timeout 1m; " +
 			"export ETCDCTL_USER=root:p; formed; strand; " +
 			"refused() { etcdctl get k --consistency s --command-timeout 2s 2>&1 | grep 'not reached a quorum'; }; " +
-			"await refused >&2 && echo refused; PATIENCE=120; " +
+			"await refused >&2 && echo refused; TIMEOUT=120; " +
 			"await etcdctl endpoint status && await etcdctl snapshot save $TMPDIR/s && await etcdctl defrag"},
 
 	// Compaction, defragmentation and a backup under writes, with etcdctl's default timeouts.
@@ -69,7 +69,7 @@ var upgradeScripts = []script{
 		run: oneMember + "; export ETCDCTL_ENDPOINTS=$FREE; " + overwrite + "24; " +
 			"sluice bench --endpoints $FREE --workload put --keys 16 --size 8 --rate 200 --ops 30000 >&2 & " +
 			"trap 'kill -9 $(jobs -p); wait' EXIT; await etcdctl get k --rev 100 >&2; revision=60; " +
-			"until etcdctl compact --physical $((revision++)); do ((SECONDS < PATIENCE)) || exit; done; " +
+			"until etcdctl compact --physical $((revision++)); do ((SECONDS < TIMEOUT)) || exit; done; " +
 			"! smaller 12 && await etcdctl defrag && await smaller 8 && etcdctl snapshot save s"},
 
 	// Quota mode shrinks a file near the quota.
@@ -89,7 +89,7 @@ var upgradeScripts = []script{
 	{in: empty, match: "open|closed", want: "0 [closed open]", long: true,
 		run: "cd $TMPDIR; serve slowly 60ms sluice --data-dir d --flight-bytes 513KiB $LISTEN; " +
 			"burst() { load --clients 4 --ops 40; gate flight-bytes $1 --clients 16 --ops 48 --size 100000; }; " +
-			"PATIENCE=120 await burst closed && sluice tune --data-dir d --timeout 1m flight-bytes=512KiB >&2 && " +
+			"TIMEOUT=120 await burst closed && sluice tune --data-dir d --timeout 1m flight-bytes=512KiB >&2 && " +
 			"await burst open"},
 
 	// An election succeeds although each sync takes several election timeouts.

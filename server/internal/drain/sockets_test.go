@@ -19,7 +19,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestPatienceDependsOnWhatIsUnsent(t *testing.T) {
+func TestTimeoutDependsOnWhatIsUnsent(t *testing.T) {
 	const never = 1000
 	queued := func(unsent int, delivered uint32) sample { return sample{sendQueue: sendQueue{unsent, delivered}} }
 	for name, c := range map[string]struct {

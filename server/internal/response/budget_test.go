@@ -122,7 +122,7 @@ func TestBudgetTakesTurns(t *testing.T) {
 			}
 		}
 		if got < 70 || got > 80 {
-			t.Errorf("of the first 100 answers %d are of the client with three times the weight", got)
+			t.Errorf("of the first 100 responses %d are of the client with three times the weight", got)
 		}
 		if free, waiting, grants := b.Usage(); free != whole || waiting != 0 || grants != 0 {
 			t.Errorf("%d free, %d waiting, %d grants", free, waiting, grants)
@@ -183,7 +183,7 @@ func TestGrantComesBackByChunks(t *testing.T) {
 }
 
 // The content does not depend on chunk boundaries.
-func TestAnswerPieces(t *testing.T) {
+func TestResponsePieces(t *testing.T) {
 	var want []byte
 	a := NewBuilder(NewPoisonPool(), 100)
 	for i := range 3000 {
@@ -248,7 +248,7 @@ func TestStallIsShorterWhenOthersWait(t *testing.T) {
 }
 
 // A response that gRPC drops without freeing is refunded when it is garbage collected.
-func TestDroppedAnswerGivesItsShareBack(t *testing.T) {
+func TestDroppedResponseGivesItsShareBack(t *testing.T) {
 	b := NewBudget(1<<20, time.Minute, time.Now)
 	func() {
 		g, err := b.Acquire(t.Context(), Requester{}, 300<<10, new(Pool))

@@ -39,7 +39,7 @@ func wantReleased(t *testing.T, l *loan, b *Budget) {
 }
 
 // Any mix of borrowed and copied records yields the same bytes, in full chunks.
-func TestBorrowedAnswerIsTheSame(t *testing.T) {
+func TestBorrowedResponseIsTheSame(t *testing.T) {
 	store := make([]byte, 4*chunkBytesMax)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(store)
 	for seed := range longtest.Pick[uint64](30, 200) {
@@ -102,7 +102,7 @@ func TestLoanEnds(t *testing.T) {
 		wantPending(1, 0)
 		clear(record)
 		if !bytes.Equal(append(got, r.bufs[2:].Materialize()...), want) {
-			t.Error("the answer has changed with the store's memory")
+			t.Error("the response has changed with the store's memory")
 		}
 		r.bufs[2:].Free()
 		wantReleased(t, l, b)

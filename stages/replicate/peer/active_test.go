@@ -42,8 +42,9 @@ func dialledBy(t *testing.T, n *node, id uint64) {
 // membership change from then.
 func TestConnectionCountsFromThePeersDialIfOursIsLater(t *testing.T) {
 	held := newPostCounter(t)
-	a := newNode(t, 0xa, patient, func(c *Config, _ *httptest.Server) { c.ElectionTimeout = patience }) // limits a dial
-	b := newNode(t, 0xb, patient, beforeStreams(func() bool {
+	// The election timeout limits a dial.
+	a := newNode(t, 0xa, longTimeouts, func(c *Config, _ *httptest.Server) { c.ElectionTimeout = patience })
+	b := newNode(t, 0xb, longTimeouts, beforeStreams(func() bool {
 		held.pass()
 		return true
 	}))
@@ -65,8 +66,8 @@ func TestConnectionCountsFromThePeersDialIfOursIsLater(t *testing.T) {
 func TestConnectionDoesNotCountTheTimeInWhichOurDialsFailed(t *testing.T) {
 	var admitted atomic.Bool
 	var refusals atomic.Int64
-	a := newNode(t, 0xa, patient)
-	b := newNode(t, 0xb, patient, beforeStreams(func() bool {
+	a := newNode(t, 0xa, longTimeouts)
+	b := newNode(t, 0xb, longTimeouts, beforeStreams(func() bool {
 		if admitted.Load() {
 			return true
 		}
@@ -88,7 +89,7 @@ func TestConnectionDoesNotCountTheTimeInWhichOurDialsFailed(t *testing.T) {
 }
 
 func TestConnectionStartsAgainAfterItsStreamsWereLost(t *testing.T) {
-	a, b := newNode(t, 0xa, patient), newNode(t, 0xb, patient)
+	a, b := newNode(t, 0xa, longTimeouts), newNode(t, 0xb, longTimeouts)
 	join(a, b)
 	connected(t, a, b)
 	// The peer dials again while the connection is up. That must not count for the next connection.

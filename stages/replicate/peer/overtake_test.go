@@ -62,7 +62,7 @@ func TestUnansweredRequestDoesNotDelayANewStream(t *testing.T) {
 		"appends":    func(n uint64) *raftpb.Message { return msgApp(0xa, 0xe, 1, n, n, "entry") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, 0xa, patient)
+			n := newNode(t, 0xa, longTimeouts)
 			newSilentPeer(t, n).strand(t, n, message(1))
 			expectOnNewStream(t, n, message(2))
 		})
@@ -71,7 +71,7 @@ func TestUnansweredRequestDoesNotDelayANewStream(t *testing.T) {
 
 // An overtaken request may only be slow, and cancelling it would leave its proposals without an outcome.
 func TestOnlyTheLatestOvertakenRequestGoesOn(t *testing.T) {
-	n := newNode(t, 0xa, patient)
+	n := newNode(t, 0xa, longTimeouts)
 	e := newSilentPeer(t, n)
 	first := e.strand(t, n, msgProp(0xa, 0xe, "first"))
 	expectOnNewStream(t, n, msgBeat(0xa, 0xe, 1))
@@ -92,7 +92,7 @@ func TestProposalOfAnOvertakenRequestIsReturnedIfItWasNeverSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = listener.Close() }()
-	n := newNode(t, 0xa, patient, func(c *Config, _ *httptest.Server) { c.TLS = &tls.Config{} })
+	n := newNode(t, 0xa, longTimeouts, func(c *Config, _ *httptest.Server) { c.TLS = &tls.Config{} })
 	know(n, Member{ID: 0xe, URLs: []string{"https://" + listener.Addr().String()}})
 
 	proposal := msgProp(0xa, 0xe, "unsent")

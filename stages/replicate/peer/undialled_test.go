@@ -54,8 +54,8 @@ func (c *postCounter) queueBehind(t *testing.T, n *node, first *raftpb.Message, 
 	c.open()
 }
 
-// patient keeps a busy machine from ending a request that a test holds up.
-func patient(c *Config, _ *httptest.Server) { c.ReadTimeout, c.WriteTimeout = patience, patience }
+// longTimeouts keeps a busy machine from ending a request that a test holds up.
+func longTimeouts(c *Config, _ *httptest.Server) { c.ReadTimeout, c.WriteTimeout = patience, patience }
 
 // busyFollower returns what a follower sends for n appends and read rounds, with a proposal after every tenth.
 func busyFollower(n uint64) (msgs []*raftpb.Message) {
@@ -72,7 +72,7 @@ func busyFollower(n uint64) (msgs []*raftpb.Message) {
 
 func TestMemberThatIsNotDialledPostsItsBacklogToSluiceAtOnce(t *testing.T) {
 	counter := newPostCounter(t)
-	a := newNode(t, 0xa, patient)
+	a := newNode(t, 0xa, longTimeouts)
 	b := newNode(t, 0xb, func(_ *Config, s *httptest.Server) {
 		inner := s.Config.Handler
 		s.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -150,7 +150,7 @@ func TestMemberThatIsNotDialledPostsOnlyWhatMattersToEtcd(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			counter := newPostCounter(t)
-			a, posted := undialledByEtcd(t, counter, patient)
+			a, posted := undialledByEtcd(t, counter, longTimeouts)
 			counter.queueBehind(t, a, c.sent[0], c.sent)
 			for i, m := range posted.messages(t, 1+len(c.want))[1:] {
 				if got, want := summary(m), summary(c.want[i]); got != want {

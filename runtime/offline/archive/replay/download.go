@@ -19,11 +19,11 @@ const (
 	// bytesAheadMax lowers those numbers while objects are large.
 	bytesAheadMax = 4 << 20
 
-	// patience is how long a request is retried. A store that has never responded gets firstPatience, because its
-	// address is probably wrong.
-	patience      = 5 * time.Minute
-	firstPatience = 5 * time.Second
-	retryDelayMax = 10 * time.Second
+	// retryTimeout is how long a request is retried. A store that has never responded gets firstRetryTimeout, because
+	// its address is probably wrong.
+	retryTimeout      = 5 * time.Minute
+	firstRetryTimeout = 5 * time.Second
+	retryDelayMax     = 10 * time.Second
 	// readsMax is how often an object is downloaded before it counts as damaged.
 	readsMax = 3
 )
@@ -50,7 +50,7 @@ func (a *archive) retry(ctx context.Context, request func() error) error {
 		}
 		waited := time.Since(began)
 		if ctx.Err() != nil || errors.Is(err, store.ErrNotFound) || store.Permanent(err) ||
-			waited >= patience || waited >= firstPatience && !a.reached.Load() {
+			waited >= retryTimeout || waited >= firstRetryTimeout && !a.reached.Load() {
 			return err
 		}
 		a.progress(fmt.Sprintf("Retrying: %v", err), 0, 0)

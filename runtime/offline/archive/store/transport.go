@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// patienceMin is how long a request may make no progress before it is also sent on a new connection.
-	patienceMin = 2 * time.Second
+	// resendTimeoutMin is how long a request may make no progress before it is also sent on a new connection.
+	resendTimeoutMin = 2 * time.Second
 	// stallTimeout is how long a request may make no progress before it fails.
 	stallTimeout = 30 * time.Second
 	// drainBytesPerSecondMin is the slowest link for which an upload waits after buffers have taken its bytes.
@@ -60,7 +60,7 @@ func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	defer cancel()
 	e := exchange{
 		connections: t.connections, request: request.WithContext(ctx), body: body,
-		patience: max(patienceMin, time.Duration(pause.Load())*3/2), ended: make(chan *attempt, attemptsMax),
+		resendTimeout: max(resendTimeoutMin, time.Duration(pause.Load())*3/2), ended: make(chan *attempt, attemptsMax),
 	}
 	first, err := e.run()
 	op, _ := ctx.Value(operationKey{}).(*operation)
@@ -81,12 +81,12 @@ func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 
 // exchange is one request with its attempts.
 type exchange struct {
-	connections *http.Transport
-	request     *http.Request
-	body        []byte
-	patience    time.Duration
-	attempts    []*attempt
-	ended       chan *attempt // has room for every attempt
+	connections   *http.Transport
+	request       *http.Request
+	body          []byte
+	resendTimeout time.Duration
+	attempts      []*attempt
+	ended         chan *attempt // has room for every attempt
 }
 
 // run returns the attempt that ends first, or its error.
@@ -99,7 +99,7 @@ func (e *exchange) run() (*attempt, error) {
 		}
 		if !time.Now().Before(again) {
 			e.connections.CloseIdleConnections() // they may be as dead as the one in use
-			e.patience *= 2
+			e.resendTimeout *= 2
 			e.start()
 			continue
 		}
@@ -136,7 +136,7 @@ func (e *exchange) deadlines() (again, giveUp time.Time) {
 	if len(e.attempts) == cap(e.ended) {
 		return giveUp, giveUp
 	}
-	return latest.Add(e.patience), giveUp
+	return latest.Add(e.resendTimeout), giveUp
 }
 
 // finishUploads waits for the other attempts while they make progress. A server that writes objects in place would
@@ -144,7 +144,7 @@ func (e *exchange) deadlines() (again, giveUp time.Time) {
 func (e *exchange) finishUploads(first *attempt) {
 	for _, a := range e.attempts {
 		if a != first && len(e.body) > 0 {
-			a.awaitWhileActive(patienceMin)
+			a.awaitWhileActive(resendTimeoutMin)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestUnansweredRequestIsSentAgainOnANewConnection(t *testing.T) {
 			for lost := 1; lost <= 3; lost++ {
 				lose.Store(true)
 				began := time.Now()
-				if err := call(t.Context(), s); err != nil || time.Since(began) != patienceMin || f.dials != 1+lost {
+				if err := call(t.Context(), s); err != nil || time.Since(began) != resendTimeoutMin || f.dials != 1+lost {
 					t.Errorf("%s: %v after %v and %d connections", name, err, time.Since(began), f.dials)
 				}
 			}
@@ -121,7 +121,7 @@ func TestSecondUploadIsNotBrokenOffWhileItMoves(t *testing.T) {
 		f.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
 			if r.Method == http.MethodPut && len(f.sent(http.MethodPut)) == 1 {
 				buffer(r)
-				time.Sleep(patienceMin + time.Second)
+				time.Sleep(resendTimeoutMin + time.Second)
 			} else if r.Method == http.MethodPut {
 				complete.Store(make(link, 1).copy(io.Discard, r.Body) == nil)
 			}

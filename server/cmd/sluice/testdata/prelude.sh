@@ -4,11 +4,11 @@
 #   FREE   an unused address, and LISTEN the flags with which a member uses it
 #   QUIET  a time after the member's last write
 
-# await repeats a command until it succeeds or $PATIENCE seconds have passed, and prints its last output.
+# await repeats a command until it succeeds or $TIMEOUT seconds have passed, and prints its last output.
 await() {
   local out
   until out=$("$@"); do
-    ((SECONDS < PATIENCE)) || return 1
+    ((SECONDS < TIMEOUT)) || return 1
     sleep 0.1
   done
   echo "$out"
@@ -20,8 +20,8 @@ listens() { (: <"/dev/tcp/${FREE/://}") 2>/dev/null; }
 serve() {
   "$@" >&2 &
   trap "kill $!; wait" EXIT
-  PATIENCE=120 await listens
-  PATIENCE=120 await etcdctl --endpoints "$FREE" get ready
+  TIMEOUT=120 await listens
+  TIMEOUT=120 await etcdctl --endpoints "$FREE" get ready
 }
 
 # member N starts one of three members with further flags. It serves port 501N, and has the process ID ${pids[N]}.
@@ -38,7 +38,7 @@ member() {
 # formed waits until all three members serve.
 formed() {
   export ETCDCTL_ENDPOINTS=127.0.0.1:5011,127.0.0.1:5012,127.0.0.1:5013
-  PATIENCE=120 await etcdctl endpoint health >&2
+  TIMEOUT=120 await etcdctl endpoint health >&2
 }
 
 # strand leaves member 3 unable to rejoin while the others serve: they move to peer ports that it does not know.
@@ -49,14 +49,14 @@ strand() {
   wait "${pids[3]}"
   export ETCDCTL_ENDPOINTS=127.0.0.1:5011,127.0.0.1:5012
   for n in 1 2; do
-    id=$(PATIENCE=120 await etcdctl member list | grep ", n$n," | cut -d, -f1)
-    PATIENCE=120 await moved "$id" "${peer}3$n" >&2
+    id=$(TIMEOUT=120 await etcdctl member list | grep ", n$n," | cut -d, -f1)
+    TIMEOUT=120 await moved "$id" "${peer}3$n" >&2
   done
-  PATIENCE=120 await etcdctl endpoint health >&2
+  TIMEOUT=120 await etcdctl endpoint health >&2
   kill "${pids[1]}" "${pids[2]}"
   wait
   for n in 1 2 3; do member $n --listen-peer-urls "${peer}3$n"; done
-  PATIENCE=120 await etcdctl endpoint health >&2
+  TIMEOUT=120 await etcdctl endpoint health >&2
   ETCDCTL_ENDPOINTS=127.0.0.1:5013
 }
 
