@@ -18,7 +18,8 @@ import (
 // This file has the protocol of a lookup, and the side that responds to it. One call carries the questions about a
 // batch of requests: outliers, sampled reads and forwarded lease requests. The peer returns its timestamps in
 // wall-clock time and exports its own spans, for a write once it has finished with the entry. The query is JSON with a
-// version: an unknown version is refused, and unknown fields are ignored. The response has the form of keep_compact.go.
+// version: an unknown version is refused, and unknown fields are ignored. The response has the form of
+// peerquery_compact.go.
 // A read takes two calls, because only the leader knows which heartbeat confirmed its round.
 //
 // Rule: design.md section 6.
