@@ -4,7 +4,7 @@ import (
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/join"
 	"sluice/runtime/start/restorable"
-	"sluice/runtime/workers/recovery"
+	"sluice/runtime/workers"
 	"sluice/runtime/workers/space"
 	"sluice/stages/apply/members"
 )
@@ -21,7 +21,7 @@ func (c *Config) newSeeker(storage bootstrap.Config, volumes *space.Volumes) *jo
 	return &join.Seeker{
 		Options: *c.Auto, Storage: storage, Interval: c.Heartbeat, BcryptCost: c.BcryptCost,
 		Conditions: c.Conditions, Audit: c.Audit, CheckRoom: volumes.CheckCopy,
-		Role: recovery.Options(c.Recovery).Role(), LearnersMax: c.LearnersMax,
+		Role: workers.Options(c.Recovery).Role(), LearnersMax: c.LearnersMax,
 		Saved: c.places(),
 	}
 }

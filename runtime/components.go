@@ -8,11 +8,11 @@ import (
 
 	"sluice/internal/periodic"
 	"sluice/runtime/offline/usage"
+	"sluice/runtime/workers"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/leases"
 	"sluice/runtime/workers/monitor"
-	"sluice/runtime/workers/recovery"
 	"sluice/runtime/workers/snapshots"
 	"sluice/runtime/workers/system"
 	"sluice/stages/apply/members"
@@ -21,9 +21,9 @@ import (
 )
 
 // newRecovery returns the recovery workers of a member that has only its configuration and volumes.
-func newRecovery(m *Member) *recovery.Workers {
+func newRecovery(m *Member) *workers.Workers {
 	c := &m.cfg
-	return recovery.New(recovery.Config{
+	return workers.New(workers.Config{
 		Options: c.Recovery, SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
 		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
 		Auto: c.Auto, InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, Audit: c.Audit,
@@ -54,7 +54,7 @@ func (m *Member) buildSafeguards(out system.Proposer) {
 	})
 	m.alarms = system.Alarms{Member: m, Log: m.log, Usage: m.usage}
 	m.buildAdmission()
-	m.recovery.Build(recovery.Stages{
+	m.recovery.Build(workers.Stages{
 		Member: m, Store: m.apply, Raft: m.replicate, Alarms: m.alarms, Ready: m.ready,
 		Requests: m.meters.requests, Draining: m.backend.Draining, NextID: m.propose.NextID,
 		Propose: func(ctx context.Context, r *pb.InternalRaftRequest) (wire.Result, error) {

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/monitor"
-	"sluice/runtime/workers/remote"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 )
@@ -28,9 +28,9 @@ func (s largeStore) View() *apply.View {
 // silentPeer records the deadline of a request for its hash.
 type silentPeer struct{ deadline time.Time }
 
-func (p *silentPeer) HashKV(ctx context.Context, _ []string, _ int64) (remote.Hash, error) {
+func (p *silentPeer) HashKV(ctx context.Context, _ []string, _ int64) (peercall.Hash, error) {
 	p.deadline, _ = ctx.Deadline()
-	return remote.Hash{}, errSilent
+	return peercall.Hash{}, errSilent
 }
 
 func TestCorruptionCheckGivesPeersTimeToHashAndNamesThoseThatFail(t *testing.T) {

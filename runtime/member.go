@@ -21,12 +21,12 @@ import (
 	"sluice/runtime/reconfig"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/retired"
+	"sluice/runtime/workers"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/leases"
 	"sluice/runtime/workers/monitor"
 	"sluice/runtime/workers/quota"
-	"sluice/runtime/workers/recovery"
 	"sluice/runtime/workers/snapshots"
 	"sluice/runtime/workers/space"
 	"sluice/runtime/workers/system"
@@ -79,8 +79,8 @@ type Member struct {
 
 	// The components around the stages, fixed at New.
 	net        network
-	recovery   *recovery.Workers
-	fence      *fence.Fence // recovery.Fence, which every request reads
+	recovery   *workers.Workers
+	fence      *fence.Fence // workers.Fence, which every request reads
 	leadership *leadership.Controller
 	snapshots  *snapshots.Source
 	leases     *leases.Router

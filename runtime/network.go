@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
+	"sluice/runtime/peercall"
 	"sluice/runtime/start/lineage"
-	"sluice/runtime/workers/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
@@ -258,10 +258,10 @@ type Neighbours interface {
 }
 
 // NeighbourMember is an entry of a peer's member list, with the fields ID, PeerURLs, IsLearner, Name and ClientURLs.
-type NeighbourMember = remote.Member
+type NeighbourMember = peercall.Member
 
 // NeighbourHash is a peer's HashKV response: its current Revision, and HashRevision, CompactRevision and Hash.
-type NeighbourHash = remote.Hash
+type NeighbourHash = peercall.Hash
 
 // nobody is the neighbourhood of a member that was given none: it does not answer.
 type nobody struct{}

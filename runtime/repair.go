@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"sluice/runtime/workers/recovery"
+	"sluice/runtime/workers"
 	"sluice/runtime/workers/repair"
 )
 
@@ -34,7 +34,7 @@ func repairConfig(cfg Config) repair.Config {
 	volumes := cfg.newVolumes()
 	return repair.Config{
 		Storage: cfg.storageConfig(volumes), Enabled: cfg.repairsItself(),
-		Transport: cfg.RepairTransport, Role: recovery.Options(cfg.Recovery).Role(),
+		Transport: cfg.RepairTransport, Role: workers.Options(cfg.Recovery).Role(),
 		Attempts: repair.Attempts, Interval: cfg.Election, CheckRoom: volumes.CheckRepair,
 	}
 }

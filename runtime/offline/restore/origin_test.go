@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 )
@@ -17,7 +17,7 @@ import (
 // founder returns member self of three. A backup of 0 stands for an empty start. served lists those that have served.
 func founder(self int, token string, backup uint64, served ...int) (o origin) {
 	for i, url := range []string{"http://a:1", "http://b:1", "http://c:1"} {
-		m := remote.Member{ID: members.MemberID([]string{url}, token), PeerURLs: []string{url}}
+		m := peercall.Member{ID: members.MemberID([]string{url}, token), PeerURLs: []string{url}}
 		if slices.Contains(served, i) {
 			m.ClientURLs = []string{url + "0"}
 		}

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
@@ -52,8 +52,8 @@ type Config struct {
 
 // Peers queries the members of a running cluster.
 type Peers interface {
-	remote.VersionClient
-	Cluster(ctx context.Context, urls []string) (id uint64, members []remote.Member, err error)
+	peercall.VersionClient
+	Cluster(ctx context.Context, urls []string) (id uint64, members []peercall.Member, err error)
 	DowngradeEnabled(ctx context.Context, urls []string) (bool, error)
 }
 

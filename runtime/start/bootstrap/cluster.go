@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/runtime/address"
+	"sluice/runtime/peercall"
 	"sluice/runtime/start/compat"
-	"sluice/runtime/workers/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
 )
@@ -160,7 +160,7 @@ func (c *Config) newCluster(ctx context.Context) (identity, error) {
 	var ids []uint64
 	for i, m := range f.members {
 		if i > 0 && m.ID == ids[i-1] {
-			return identity{}, fmt.Errorf("initial cluster %s has two members with ID %s", initial, remote.Hex(m.ID))
+			return identity{}, fmt.Errorf("initial cluster %s has two members with ID %s", initial, peercall.Hex(m.ID))
 		}
 		ids = append(ids, m.ID)
 	}
@@ -252,14 +252,14 @@ func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) (
 			if err != nil {
 				return nil
 			}
-			i := slices.IndexFunc(list, func(m remote.Member) bool { return m.ID == f.local })
+			i := slices.IndexFunc(list, func(m peercall.Member) bool { return m.ID == f.local })
 			if i >= 0 && len(list[i].ClientURLs) > 0 {
 				known.Store(true)
 			}
 			if cluster != f.cluster {
 				return nil
 			}
-			if slices.ContainsFunc(list, func(m remote.Member) bool { return len(m.ClientURLs) > 0 }) {
+			if slices.ContainsFunc(list, func(m peercall.Member) bool { return len(m.ClientURLs) > 0 }) {
 				served.Store(true)
 			}
 			server, _, _ := c.Peers.Version(ctx, []string{u})
@@ -269,7 +269,7 @@ func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) (
 	if err := calls.Wait(); err != nil || !known.Load() {
 		return served.Load(), err
 	}
-	return false, fmt.Errorf("member %s has already been bootstrapped", remote.Hex(f.local))
+	return false, fmt.Errorf("member %s has already been bootstrapped", peercall.Hex(f.local))
 }
 
 func sorted(s []string) []string {

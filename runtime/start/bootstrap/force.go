@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/offline/dbcheck"
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/snapshots"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -80,8 +80,8 @@ func (s *Storage) ForceNewCluster(t *members.Table) error {
 	if _, err := s.WAL.Flush(true); err != nil {
 		return fmt.Errorf("force a new cluster: %w", err)
 	}
-	s.cfg.Logger.Info("forcing restart member", zap.String("cluster-id", remote.Hex(s.ClusterID)),
-		zap.String("local-member-id", remote.Hex(s.MemberID)), zap.Uint64("commit-index", s.HardState.Commit))
+	s.cfg.Logger.Info("forcing restart member", zap.String("cluster-id", peercall.Hex(s.ClusterID)),
+		zap.String("local-member-id", peercall.Hex(s.MemberID)), zap.Uint64("commit-index", s.HardState.Commit))
 	return nil
 }
 
@@ -103,7 +103,7 @@ func (s *Storage) leaveAlone(list []members.Member) (changes []*raftpb.ConfChang
 	case list[i].IsLearner:
 		changes = append(changes, members.Promote(s.MemberID))
 	}
-	for _, m := range remote.Others(list, s.MemberID) {
+	for _, m := range peercall.Others(list, s.MemberID) {
 		changes = append(changes, members.Remove(m.ID))
 	}
 	return changes

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -19,9 +19,9 @@ import (
 )
 
 // runningCluster responds like the peers of a running cluster with these members.
-type runningCluster []remote.Member
+type runningCluster []peercall.Member
 
-func (c runningCluster) Cluster(context.Context, []string) (uint64, []remote.Member, error) {
+func (c runningCluster) Cluster(context.Context, []string) (uint64, []peercall.Member, error) {
 	return 0xabc, slices.Clone(c), nil
 }
 

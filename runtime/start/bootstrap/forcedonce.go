@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/datadir"
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
 )
 
@@ -24,7 +24,7 @@ func (s *Storage) ForceIsLeftOver(t *members.Table) bool {
 	}
 	applied, _ := s.Backend.ConsistentIndex()
 	kept, err := s.survivor(t, applied, s.cfg.LearnersMax) // the log may have added voters that t lacks
-	return err != nil || kept.lossy || slices.ContainsFunc(remote.Others(t.List(), s.MemberID), members.Member.Started)
+	return err != nil || kept.lossy || slices.ContainsFunc(peercall.Others(t.List(), s.MemberID), members.Member.Started)
 }
 
 // RecordForce notes whether this start has --force-new-cluster. Call it once the flag has had its effect. A full disk

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
 )
 
@@ -30,6 +30,6 @@ func Found(ctx context.Context, c Config) (Founding, error) {
 // noPeers implements the one method that newCluster calls.
 type noPeers struct{ Peers }
 
-func (noPeers) Cluster(context.Context, []string) (uint64, []remote.Member, error) {
+func (noPeers) Cluster(context.Context, []string) (uint64, []peercall.Member, error) {
 	return 0, nil, errors.ErrUnsupported
 }

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
 	"sluice/tests/testkit/bubble"
 )
@@ -16,8 +16,8 @@ import (
 // laggingPeer lists the second member only after it has applied its addition.
 type laggingPeer struct{ applies time.Time }
 
-func (p laggingPeer) Cluster(context.Context, []string) (uint64, []remote.Member, error) {
-	list := []remote.Member{
+func (p laggingPeer) Cluster(context.Context, []string) (uint64, []peercall.Member, error) {
+	list := []peercall.Member{
 		{ID: 1, Name: "m1", PeerURLs: []string{"http://127.0.0.1:1"}}, {ID: 2, PeerURLs: []string{"http://127.0.0.1:2"}},
 	}
 	if time.Now().Before(p.applies) {

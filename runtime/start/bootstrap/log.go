@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/snapshots"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
@@ -99,7 +99,7 @@ func loggedPeers(dir *snap.Dir, r *wal.Recovery) map[uint64][]string {
 	}
 	for _, e := range r.Contents.Entries {
 		var change raftpb.ConfChange
-		var m remote.Member
+		var m peercall.Member
 		switch {
 		case e.GetType() != raftpb.EntryConfChange || proto.Unmarshal(e.GetData(), &change) != nil:
 		case change.GetType() == raftpb.ConfChangeRemoveNode:

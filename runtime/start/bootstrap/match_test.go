@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/tests/testkit/bubble"
 )
 
@@ -31,10 +31,10 @@ func TestJoinResolvesOnlyURLsThatDifferAsWritten(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				var existing []remote.Member
+				var existing []peercall.Member
 				for i := range x.existing {
 					at := (i + token) % len(x.existing)
-					existing = append(existing, remote.Member{ID: uint64(at + 1), PeerURLs: strings.Split(x.existing[at], ",")})
+					existing = append(existing, peercall.Member{ID: uint64(at + 1), PeerURLs: strings.Split(x.existing[at], ",")})
 				}
 				start := time.Now()
 				if id, err := c.match(t.Context(), initial, 7, existing); err != nil || id.local != 3 || time.Since(start) > 0 {

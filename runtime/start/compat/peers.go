@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice/internal/periodic"
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 )
@@ -24,13 +24,13 @@ var ErrOldPeer = errors.New("a member is too old")
 
 // Peers queries the members of a running cluster.
 type Peers interface {
-	remote.VersionClient
-	Cluster(ctx context.Context, urls []string) (id uint64, members []remote.Member, err error)
+	peercall.VersionClient
+	Cluster(ctx context.Context, urls []string) (id uint64, members []peercall.Member, err error)
 }
 
 // checkPeers returns an error if one of others responds, belongs to cluster and is too old.
 func checkPeers(ctx context.Context, peers Peers, cluster uint64, others []members.Member) error {
-	for _, err := range remote.FanOut(ctx, others, peerTimeout, func(ctx context.Context, m members.Member) error {
+	for _, err := range peercall.FanOut(ctx, others, peerTimeout, func(ctx context.Context, m members.Member) error {
 		server, _, err := peers.Version(ctx, m.PeerURLs)
 		tooOld := CheckServer(m.PeerURLs, server)
 		if err != nil || tooOld == nil {
@@ -65,7 +65,7 @@ func (d *Directory) CheckPeers(ctx context.Context, peers Peers) error {
 		return nil
 	}
 	identity := d.log.Contents.Metadata
-	return checkPeers(ctx, peers, identity.ClusterID, remote.Others(d.loggedMembers(math.MaxUint64), identity.NodeID))
+	return checkPeers(ctx, peers, identity.ClusterID, peercall.Others(d.loggedMembers(math.MaxUint64), identity.NodeID))
 }
 
 // Watch returns an error once a member of cluster turns out to be too old. The transport rejects such peers, so a
@@ -85,7 +85,7 @@ func Watch(ctx context.Context, env worker.Env, peers Peers, cluster uint64, tab
 		if members.AtLeast(t.ClusterVersion(), oldest.Major, oldest.Minor) {
 			return nil
 		}
-		if err := checkPeers(ctx, peers, cluster, remote.Others(t.List(), env.ID)); err != nil {
+		if err := checkPeers(ctx, peers, cluster, peercall.Others(t.List(), env.ID)); err != nil {
 			return err
 		}
 	}

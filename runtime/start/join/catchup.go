@@ -13,8 +13,8 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/text"
+	"sluice/runtime/peercall"
 	"sluice/runtime/start/bootstrap"
-	"sluice/runtime/workers/remote"
 	"sluice/runtime/workers/repair"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
@@ -57,7 +57,7 @@ func (c CatchUp) transfers(ctx context.Context) string {
 		return ""
 	}
 	var receivers []string
-	peers := remote.Others(c.Members().List(), c.Members().Local())
+	peers := peercall.Others(c.Members().List(), c.Members().Local())
 	for i, r := range survey(ctx, c.Transport, peers, nil) {
 		if r.Cluster == c.ClusterID && len(r.Members) == 0 {
 			receivers = append(receivers, fmt.Sprintf("%s has received %s", peers[i].Name, text.Bytes(r.Received)))
@@ -120,7 +120,7 @@ func (c CatchUp) Check(ctx context.Context) error {
 	if _, committed := c.Indexes(); committed > 0 || c.Place.MemberID == 0 {
 		return nil
 	}
-	responses := survey(ctx, c.Transport, remote.Others(c.Place.Members, c.Place.MemberID), nil)
+	responses := survey(ctx, c.Transport, peercall.Others(c.Place.Members, c.Place.MemberID), nil)
 	if slices.ContainsFunc(responses, func(r response) bool {
 		return r.err != nil || r.Cluster == c.Place.ClusterID && len(r.Members) > 0
 	}) {

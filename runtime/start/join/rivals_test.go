@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 )
@@ -28,9 +28,9 @@ func TestOnlyAListedMemberWithAnotherStoreIsARival(t *testing.T) {
 		"the cluster that it came from": {clusterB, []members.Member{at(1, 7), at(2, 2), at(3, 3)}, true},
 	} {
 		r := Rivals{Env: worker.Env{ID: 1, Election: time.Minute}, ClusterID: clusterA}
-		r.Cluster = func(context.Context, []string) (_ uint64, list []remote.Member, _ error) {
+		r.Cluster = func(context.Context, []string) (_ uint64, list []peercall.Member, _ error) {
 			for _, m := range row.members {
-				list = append(list, remote.Member(m))
+				list = append(list, peercall.Member(m))
 			}
 			return row.cluster, list, nil
 		}

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/settings"
-	"sluice/runtime/workers/remote"
 	"sluice/stages/apply/members"
 )
 
@@ -19,7 +19,7 @@ const movedTimeout = 5 * time.Second
 type Self struct {
 	Transport Transport // nil without auto; only Cluster is used then
 	// Cluster requests a peer's cluster ID and member list.
-	Cluster   func(ctx context.Context, urls []string) (uint64, []remote.Member, error)
+	Cluster   func(ctx context.Context, urls []string) (uint64, []peercall.Member, error)
 	ClusterID uint64
 	Stored    *members.Table
 	Name      string   // from the settings
@@ -31,7 +31,7 @@ func (s Self) views(ctx context.Context) []response {
 	if s.Transport == nil {
 		return nil
 	}
-	peers := remote.Others(s.Stored.List(), s.Stored.Local())
+	peers := peercall.Others(s.Stored.List(), s.Stored.Local())
 	return viewsOf(s.ClusterID, peers, survey(ctx, s.Transport, peers, nil))
 }
 
@@ -87,9 +87,9 @@ func (s Self) CheckNotCloned(ctx context.Context) error {
 func (s Self) moved(ctx context.Context) bool {
 	lists := func(ctx context.Context, peer members.Member) bool {
 		cluster, list, _ := s.Cluster(ctx, peer.PeerURLs) // a silent peer confirms nothing
-		return cluster == s.ClusterID && slices.ContainsFunc(list, func(m remote.Member) bool {
+		return cluster == s.ClusterID && slices.ContainsFunc(list, func(m peercall.Member) bool {
 			return m.ID == s.Stored.Local() && shareURL(m.PeerURLs, s.PeerURLs)
 		})
 	}
-	return slices.Contains(remote.FanOut(ctx, remote.Others(s.Stored.List(), s.Stored.Local()), movedTimeout, lists), true)
+	return slices.Contains(peercall.FanOut(ctx, peercall.Others(s.Stored.List(), s.Stored.Local()), movedTimeout, lists), true)
 }

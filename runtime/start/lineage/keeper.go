@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 )
@@ -170,7 +170,7 @@ func (k *Keeper) refuse(peer claim, table *members.Table) {
 	}
 	if before.met.IsZero() {
 		k.env.Log.Warn("refusing a peer that has other data under the same cluster ID",
-			zap.String("remote-peer-id", remote.Hex(peer.Member)), zap.Int64("remote-peer-revision", peer.Revision),
+			zap.String("remote-peer-id", peercall.Hex(peer.Member)), zap.Int64("remote-peer-revision", peer.Revision),
 			zap.Int64("revision", k.cfg.Revision()))
 	}
 	k.verdict = k.judge(peer, table)
@@ -253,7 +253,7 @@ func (k *Keeper) Announce(ctx context.Context) error {
 	if stopping {
 		return worker.Await(ctx, k.env, (chan struct{})(nil)) // Run fails with the verdict
 	}
-	remote.FanOut(ctx, remote.Others(table.List(), k.cfg.MemberID), k.env.Election,
+	peercall.FanOut(ctx, peercall.Others(table.List(), k.cfg.MemberID), k.env.Election,
 		func(ctx context.Context, m members.Member) error { return k.cfg.Call(ctx, m.ID) })
 	return nil
 }

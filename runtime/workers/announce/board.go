@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 )
@@ -107,14 +107,14 @@ func (b *Board) Fetch(ctx context.Context, id uint64) (Status, error) {
 	got, due := received{at: time.Now()}, b.Local().Due
 	body, err := b.cfg.Network.Call(ctx, id, Call, nil)
 	if err != nil {
-		return Status{}, fmt.Errorf("request status of %s: %w", remote.Hex(id), err)
+		return Status{}, fmt.Errorf("request status of %s: %w", peercall.Hex(id), err)
 	}
 	var response announcement
 	if err := json.Unmarshal(body, &response); err != nil {
-		return Status{}, fmt.Errorf("decode status of %s: %w", remote.Hex(id), err)
+		return Status{}, fmt.Errorf("decode status of %s: %w", peercall.Hex(id), err)
 	}
 	if response.ID != id { // a replacement can have the peer URL of the member it replaces
-		return Status{}, fmt.Errorf("request status of %s: %s responded", remote.Hex(id), remote.Hex(response.ID))
+		return Status{}, fmt.Errorf("request status of %s: %s responded", peercall.Hex(id), peercall.Hex(response.ID))
 	}
 	got.status = response.Status
 	got.status.Due = due
@@ -146,13 +146,13 @@ func (b *Board) Run(ctx context.Context) error {
 	calls, cancel := worker.UntilStop(ctx, b.env)
 	defer cancel()
 	return worker.Every(ctx, b.env, b.env.Election, func(context.Context) error {
-		b.poll(calls, remote.Others(b.cfg.Network.Members().List(), b.env.ID))
+		b.poll(calls, peercall.Others(b.cfg.Network.Members().List(), b.env.ID))
 		return nil
 	})
 }
 
 func (b *Board) poll(ctx context.Context, others []members.Member) {
-	heard := remote.FanOut(ctx, others, b.env.Election, func(ctx context.Context, m members.Member) bool {
+	heard := peercall.FanOut(ctx, others, b.env.Election, func(ctx context.Context, m members.Member) bool {
 		_, err := b.Fetch(ctx, m.ID)
 		return err == nil || !b.cfg.Network.ActiveSince(m.ID).IsZero()
 	})

@@ -16,8 +16,8 @@ import (
 	"sluice/internal/sleep"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/store"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
-	"sluice/runtime/workers/remote"
 	"sluice/stages/apply/backend"
 )
 
@@ -53,7 +53,7 @@ func (s *Stage) newBaseWriter(ctx context.Context, history string, partBytes int
 		base:     format.Base{Upload: format.UploadID(s.cfg.Wall(time.Now()), rand.Uint32())},
 		size:     size,
 		sizeMax:  size,
-		manifest: format.Manifest{Member: remote.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin, Labelled: true},
+		manifest: format.Manifest{Member: peercall.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin, Labelled: true},
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"sluice/internal/datadir"
 	"sluice/runtime/offline/archive/format"
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate/peer"
 )
@@ -48,7 +48,7 @@ var errHistoryUnknown = errors.New("cannot connect to a majority of the voters t
 func (s *Stage) newestHistory(ctx context.Context, own string) (string, error) {
 	newest, voters, responses := own, 0, 0
 	list := s.cfg.Members()
-	for i, response := range remote.FanOut(ctx, list, s.env.Election, s.historyOf) {
+	for i, response := range peercall.FanOut(ctx, list, s.env.Election, s.historyOf) {
 		newest = max(newest, response.history)
 		if list[i].IsLearner {
 			continue

@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
-	"sluice/runtime/workers/remote"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
@@ -161,7 +161,7 @@ func (w *Worker) disarm(ctx context.Context, id uint64, v view) {
 	if id != w.env.ID {
 		why = "its member is fenced or no longer in the cluster"
 	}
-	fields := append(w.fields(v.size), zap.String("alarm-member-id", remote.Hex(id)), zap.String("reason", why))
+	fields := append(w.fields(v.size), zap.String("alarm-member-id", peercall.Hex(id)), zap.String("reason", why))
 	if err := w.cfg.Disarm(ctx, id); err != nil {
 		w.env.Log.Warn("failed to disarm the NOSPACE alarm; it will be retried", append(fields, zap.Error(err))...)
 		return
@@ -220,7 +220,7 @@ func (w *Worker) alarms(kind pb.AlarmType) (ids []uint64) {
 	return ids
 }
 
-func (w *Worker) others() []members.Member { return remote.Others(w.cfg.Members(), w.env.ID) }
+func (w *Worker) others() []members.Member { return peercall.Others(w.cfg.Members(), w.env.ID) }
 
 func (w *Worker) cachedStatus(id uint64) peer {
 	status, _ := w.cfg.Board.Peer(id)
@@ -229,7 +229,7 @@ func (w *Worker) cachedStatus(id uint64) peer {
 
 // fetchStatuses asks all peers, and returns a lookup of their responses.
 func (w *Worker) fetchStatuses(ctx context.Context) func(id uint64) peer {
-	peers := remote.FanOut(ctx, w.others(), w.env.RequestTimeout, func(ctx context.Context, m members.Member) peer {
+	peers := peercall.FanOut(ctx, w.others(), w.env.RequestTimeout, func(ctx context.Context, m members.Member) peer {
 		if w.cfg.Member.ActiveSince(m.ID).IsZero() { // probably down, so it gets less time
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, w.env.Election)
@@ -286,7 +286,7 @@ func (w *Worker) reportOtherAlarms(v view) {
 	for _, id := range v.alarms {
 		w.env.Log.Warn("the NOSPACE alarm of another member blocks writes; start that member with --auto-defrag, "+
 			"remove it, or defragment it and run etcdctl alarm disarm",
-			zap.String("alarm-member-id", remote.Hex(id)),
+			zap.String("alarm-member-id", peercall.Hex(id)),
 			zap.Bool("connected", !w.cfg.Member.ActiveSince(id).IsZero()))
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"errors"
 	"time"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
@@ -178,7 +178,7 @@ func callLeader(
 	ctx context.Context, changed <-chan struct{}, leader uint64, call func(context.Context) (key int64, err error),
 ) error {
 	began, key := tracing.Clock(), int64(0)
-	err := remote.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
+	err := peercall.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
 		key, err = call(ctx)
 		return err
 	})

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
@@ -36,7 +36,7 @@ type CorruptionConfig struct {
 		View() *apply.View
 	}
 	Peers interface {
-		HashKV(ctx context.Context, urls []string, rev int64) (remote.Hash, error)
+		HashKV(ctx context.Context, urls []string, rev int64) (peercall.Hash, error)
 	}
 	Barrier      func(context.Context, *tracing.Trip) error // linearizable read barrier
 	RaiseAlarm   func(ctx context.Context, member uint64) error
@@ -60,7 +60,7 @@ func NewCorruption(env worker.Env, cfg CorruptionConfig) *Corruption {
 // peerHash is the result of a HashKV request to one peer.
 type peerHash struct {
 	id   uint64
-	hash remote.Hash
+	hash peercall.Hash
 	err  error
 }
 
@@ -71,28 +71,28 @@ const peerScanFactor = 3
 // or 0 if the peers get only the request timeout.
 func (m *Corruption) peerHashes(ctx context.Context, list []members.Member, rev int64, scan time.Duration) []peerHash {
 	timeout := m.env.RequestTimeout + peerScanFactor*scan
-	return remote.FanOut(ctx, list, timeout, func(ctx context.Context, p members.Member) peerHash {
+	return peercall.FanOut(ctx, list, timeout, func(ctx context.Context, p members.Member) peerHash {
 		hash, err := m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
 		return peerHash{id: p.ID, hash: hash, err: err}
 	})
 }
 
 func (m *Corruption) others() []members.Member {
-	return remote.Others(m.cfg.Store.Tables().Members.List(), m.env.ID)
+	return peercall.Others(m.cfg.Store.Tables().Members.List(), m.env.ID)
 }
 
 // ownHash returns this member's hash at its current revision.
-func (m *Corruption) ownHash(ctx context.Context) (remote.Hash, error) {
+func (m *Corruption) ownHash(ctx context.Context) (peercall.Hash, error) {
 	view := m.cfg.Store.View()
 	defer view.Release()
 	hash, compact, at, err := view.KV.HashKVContext(ctx, 0)
-	return remote.Hash{
+	return peercall.Hash{
 		Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash,
 	}, err
 }
 
 // allHashes returns this member's hash at its current revision, and those of all peers at that revision.
-func (m *Corruption) allHashes(ctx context.Context) (remote.Hash, []peerHash, error) {
+func (m *Corruption) allHashes(ctx context.Context) (peercall.Hash, []peerHash, error) {
 	began := time.Now()
 	own, err := m.ownHash(ctx)
 	if err != nil {
@@ -107,18 +107,18 @@ func (m *Corruption) allHashes(ctx context.Context) (remote.Hash, []peerHash, er
 //
 // Rule: contract/disk-and-peer.md section 13.
 func (m *Corruption) CheckInitial(ctx context.Context) error {
-	m.env.Log.Info("starting initial corruption check", zap.String("local-member-id", remote.Hex(m.env.ID)),
+	m.env.Log.Info("starting initial corruption check", zap.String("local-member-id", peercall.Hex(m.env.ID)),
 		zap.Duration("timeout", m.env.RequestTimeout))
 	own, err := m.ownHash(context.WithoutCancel(ctx)) // a stop is no failure of the check
 	if err != nil {
-		return fmt.Errorf("%s failed to fetch hash: %w", remote.Hex(m.env.ID), err)
+		return fmt.Errorf("%s failed to fetch hash: %w", peercall.Hex(m.env.ID), err)
 	}
 	peers := m.peerHashes(ctx, m.others(), own.HashRevision, 0) // the start waits no longer than etcd's
 	for _, p := range peers {
 		fields := []zap.Field{
-			zap.String("local-member-id", remote.Hex(m.env.ID)), zap.Int64("local-member-revision", own.HashRevision),
+			zap.String("local-member-id", peercall.Hex(m.env.ID)), zap.Int64("local-member-revision", own.HashRevision),
 			zap.Int64("local-member-compact-revision", own.CompactRevision), zap.Uint32("local-member-hash", own.Hash),
-			zap.String("remote-peer-id", remote.Hex(p.id)),
+			zap.String("remote-peer-id", peercall.Hex(p.id)),
 		}
 		if p.err != nil {
 			m.env.Log.Warn("failed to get hash from remote peer", append(fields, zap.Error(p.err))...)
@@ -138,8 +138,8 @@ func (m *Corruption) CheckInitial(ctx context.Context) error {
 	return m.judgeInitial(own, peers)
 }
 
-func (m *Corruption) judgeInitial(own remote.Hash, peers []peerHash) error {
-	local := remote.Hex(m.env.ID)
+func (m *Corruption) judgeInitial(own peercall.Hash, peers []peerHash) error {
+	local := peercall.Hex(m.env.ID)
 	switch corrupt, complete := compareHashes(m.env.ID, own, peers); {
 	case len(peers) == 0:
 		m.env.Log.Info("initial corruption check has no peer to compare with", zap.String("local-member-id", local))
@@ -154,7 +154,7 @@ func (m *Corruption) judgeInitial(own remote.Hash, peers []peerHash) error {
 	case !slices.Contains(corrupt, unknownMember):
 		for _, id := range corrupt {
 			m.env.Log.Error("a peer's hash differs from the majority",
-				zap.String("corrupted-member-id", remote.Hex(id)))
+				zap.String("corrupted-member-id", peercall.Hex(id)))
 		}
 	case complete:
 		return fmt.Errorf("%s %w: no hash has a majority, so this member's data may be the intact copy",
@@ -169,7 +169,7 @@ func (m *Corruption) judgeInitial(own remote.Hash, peers []peerHash) error {
 }
 
 // countCompared returns the number of peers whose hash is comparable with own.
-func countCompared(own remote.Hash, peers []peerHash) (n int) {
+func countCompared(own peercall.Hash, peers []peerHash) (n int) {
 	for _, p := range peers {
 		if p.err == nil && p.hash.CompactRevision == own.CompactRevision {
 			n++
@@ -179,7 +179,7 @@ func countCompared(own remote.Hash, peers []peerHash) (n int) {
 }
 
 // mostCommon reports whether more members have this member's hash than any other.
-func mostCommon(own remote.Hash, peers []peerHash) bool {
+func mostCommon(own peercall.Hash, peers []peerHash) bool {
 	votes := map[uint32]int{own.Hash: 1}
 	for _, p := range peers {
 		if p.err == nil && p.hash.CompactRevision == own.CompactRevision {
@@ -210,7 +210,7 @@ func (m *Corruption) Run(ctx context.Context) error {
 		if d <= 0 {
 			return nil, func() {}
 		}
-		m.env.Log.Info("enabled corruption checking", zap.String("local-member-id", remote.Hex(m.env.ID)),
+		m.env.Log.Info("enabled corruption checking", zap.String("local-member-id", peercall.Hex(m.env.ID)),
 			zap.String("check", what), zap.Duration("interval", d))
 		t := time.NewTicker(d)
 		return t.C, t.Stop
@@ -261,7 +261,7 @@ func (m *Corruption) Check(ctx context.Context) error {
 	}
 	for _, p := range peers {
 		if p.err != nil {
-			m.env.Log.Warn("failed to get hash from remote peer", zap.String("remote-peer-id", remote.Hex(p.id)),
+			m.env.Log.Warn("failed to get hash from remote peer", zap.String("remote-peer-id", peercall.Hex(p.id)),
 				zap.Error(p.err))
 		}
 	}
@@ -271,8 +271,8 @@ func (m *Corruption) Check(ctx context.Context) error {
 		return nil
 	}
 	for _, corrupt := range corruptMembers(m.env.ID, before, after, peers) {
-		m.env.Log.Warn(reason, zap.String("corrupted-member-id", remote.Hex(corrupt)),
-			zap.String("compared-member-id", remote.Hex(id)),
+		m.env.Log.Warn(reason, zap.String("corrupted-member-id", peercall.Hex(corrupt)),
+			zap.String("compared-member-id", peercall.Hex(id)),
 			zap.Int64("revision", before.HashRevision))
 		if err := m.cfg.RaiseAlarm(ctx, corrupt); err != nil {
 			return err
@@ -301,7 +301,7 @@ func (m *Corruption) checkCompactions(ctx context.Context, checked int64) (int64
 		peers := m.peerHashes(ctx, others, own.Revision, 0) // they have kept these hashes
 		corrupt, complete := minorities(m.env.ID, own, peers)
 		for _, id := range corrupt {
-			m.env.Log.Error("Detected compaction hash mismatch", zap.String("corrupted-member-id", remote.Hex(id)),
+			m.env.Log.Error("Detected compaction hash mismatch", zap.String("corrupted-member-id", peercall.Hex(id)),
 				zap.Int64("revision", own.Revision), zap.Int64("compact-revision", own.Previous))
 			if err := m.cfg.RaiseAlarm(ctx, id); err != nil {
 				return checked, err

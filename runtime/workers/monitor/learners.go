@@ -7,8 +7,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/reconfig"
-	"sluice/runtime/workers/remote"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
@@ -31,7 +31,7 @@ type LearnersConfig struct {
 	Raft  Progress
 	Store system.Store
 	Peers interface {
-		Promote(ctx context.Context, urls []string, id uint64, token string) ([]remote.Member, error)
+		Promote(ctx context.Context, urls []string, id uint64, token string) ([]peercall.Member, error)
 	}
 	Fenced, Connected func(id uint64) bool
 }
@@ -78,8 +78,8 @@ func (m *Learners) Forward(ctx context.Context, id uint64, token string) ([]memb
 	if !ok || leader.ID == m.env.ID {
 		return nil, propose.ErrNoLeader
 	}
-	var list []remote.Member
-	err := remote.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
+	var list []peercall.Member
+	err := peercall.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
 		list, err = m.cfg.Peers.Promote(ctx, leader.PeerURLs, id, token)
 		return err
 	})
@@ -89,7 +89,7 @@ func (m *Learners) Forward(ctx context.Context, id uint64, token string) ([]memb
 				return nil, known
 			}
 		}
-		return nil, fmt.Errorf("%w: ask %s: %w", propose.ErrNoLeader, remote.Hex(leader.ID), err)
+		return nil, fmt.Errorf("%w: ask %s: %w", propose.ErrNoLeader, peercall.Hex(leader.ID), err)
 	}
 	out := make([]members.Member, 0, len(list))
 	for _, x := range list {

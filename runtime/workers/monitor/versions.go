@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/periodic"
-	"sluice/runtime/workers/remote"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
@@ -24,7 +24,7 @@ type VersionsConfig struct {
 	Raft           Leader
 	Store          system.Store
 	Proposer       system.Proposer
-	Peers          remote.VersionClient
+	Peers          peercall.VersionClient
 	Ready          <-chan struct{} // closed once the member is published
 	Version        members.Version // of this server
 	DowngradeCheck time.Duration   // interval between checks for a completed downgrade; 0 disables them
@@ -114,7 +114,7 @@ func (m *Versions) lowestVersion(ctx context.Context) (lowest members.Version, a
 		server, err := members.ParseVersion(v.Server)
 		if v.Err != nil || err != nil {
 			m.env.Log.Warn("failed to get version",
-				zap.String("remote-member-id", remote.Hex(v.ID)), zap.NamedError("error", v.Err))
+				zap.String("remote-member-id", peercall.Hex(v.ID)), zap.NamedError("error", v.Err))
 			return members.Version{}, false
 		}
 		server = server.Release()
@@ -125,9 +125,9 @@ func (m *Versions) lowestVersion(ctx context.Context) (lowest members.Version, a
 	return lowest, true
 }
 
-func (m *Versions) peerVersions(ctx context.Context) []remote.Version {
-	peers := remote.Others(m.cfg.Store.Tables().Members.List(), m.env.ID)
-	return remote.Versions(ctx, m.cfg.Peers, peers, m.env.RequestTimeout)
+func (m *Versions) peerVersions(ctx context.Context) []peercall.Version {
+	peers := peercall.Others(m.cfg.Store.Tables().Members.List(), m.env.ID)
+	return peercall.Versions(ctx, m.cfg.Peers, peers, m.env.RequestTimeout)
 }
 
 // nextVersion returns the new cluster version, or "" for no change. lowest and all are the results of lowestVersion.
@@ -137,7 +137,7 @@ func nextVersion(version string, downgrade members.Downgrade, lowest members.Ver
 	case err != nil && all:
 		return lowest.String()
 	case err != nil:
-		return remote.MinClusterVersion.String()
+		return peercall.MinClusterVersion.String()
 	case !all:
 		return ""
 	case downgrade.Enabled:
@@ -163,7 +163,7 @@ func (m *Versions) endDowngrade(ctx context.Context) error {
 	if err != nil {
 		return nil // no member can run it
 	}
-	versions := append(m.peerVersions(ctx), remote.Version{ID: m.env.ID, Server: m.cfg.Version.String()})
+	versions := append(m.peerVersions(ctx), peercall.Version{ID: m.env.ID, Server: m.cfg.Version.String()})
 	for _, v := range versions {
 		server, err := members.ParseVersion(v.Server)
 		if v.Err != nil || err != nil || server.Release() != target.Release() {

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
-	"sluice/runtime/workers/remote"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 )
@@ -50,7 +50,7 @@ func (a *Arbiter) Serve(body []byte) ([]byte, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	cluster := remote.FanOut(context.Background(), a.network.Members().List(), a.env.Election, a.observe)
+	cluster := peercall.FanOut(context.Background(), a.network.Members().List(), a.env.Election, a.observe)
 	if !a.leading() {
 		return nil, errors.New("this member is not the leader")
 	}
@@ -58,7 +58,7 @@ func (a *Arbiter) Serve(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	a.env.Log.Info("allowed a fenced member to restart for a repair",
-		zap.String("remote-peer-id", remote.Hex(r.Member)))
+		zap.String("remote-peer-id", peercall.Hex(r.Member)))
 	return []byte("{}"), nil
 }
 

@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
-	"sluice/runtime/workers/remote"
 	"sluice/runtime/workers/worker"
 )
 
@@ -102,7 +102,7 @@ func (r *Requester) request(ctx context.Context) error {
 // findDonor returns nil if some peer offers a database that fits this member's volume.
 func (r *Requester) findDonor(ctx context.Context, body []byte) error {
 	refusals := []error{errNoDonor}
-	for _, m := range remote.Others(r.cfg.Network.Members().List(), r.env.ID) {
+	for _, m := range peercall.Others(r.cfg.Network.Members().List(), r.env.ID) {
 		response, err := r.call(ctx, m.ID, CallOffer, body)
 		if err == nil {
 			err = acceptOffer(bytes.NewReader(response), r.cfg.CheckRoom)
@@ -110,7 +110,7 @@ func (r *Requester) findDonor(ctx context.Context, body []byte) error {
 		if err == nil {
 			return nil
 		}
-		refusals = append(refusals, fmt.Errorf("member %s: %w", remote.Hex(m.ID), err))
+		refusals = append(refusals, fmt.Errorf("member %s: %w", peercall.Hex(m.ID), err))
 	}
 	return errors.Join(refusals...)
 }
@@ -126,7 +126,7 @@ func (r *Requester) call(ctx context.Context, to uint64, name string, body []byt
 func (r *Requester) Failed(cause error) error {
 	marker := markerFor(r.cfg.SnapDir, cause)
 	marker.Repair, marker.Peers = progressAt(0), nil
-	for _, m := range remote.Others(r.cfg.Network.Members().List(), r.env.ID) {
+	for _, m := range peercall.Others(r.cfg.Network.Members().List(), r.env.ID) {
 		marker.Peers = append(marker.Peers, fence.Peer{ID: m.ID, URLs: m.PeerURLs})
 	}
 	err := checkFirst(r.cfg.SnapDir)

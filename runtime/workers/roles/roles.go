@@ -18,9 +18,9 @@ import (
 	"sluice/internal/sleep"
 	"sluice/mailbox"
 	"sluice/runtime/address"
+	"sluice/runtime/peercall"
 	"sluice/runtime/reconfig"
 	"sluice/runtime/workers/announce"
-	"sluice/runtime/workers/remote"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
@@ -142,7 +142,7 @@ func (c *Controller) poll(ctx context.Context, list []members.Member) (peers []P
 	if c.cfg.Auto {
 		calling.Go(func() { applicants = c.cfg.Applicants.Poll(ctx) })
 	}
-	peers = remote.FanOut(ctx, list, c.env.Election, func(ctx context.Context, m members.Member) Peer {
+	peers = peercall.FanOut(ctx, list, c.env.Election, func(ctx context.Context, m members.Member) Peer {
 		peer := Peer{ID: m.ID, Learner: m.IsLearner}
 		if status, err := c.cfg.Board.Fetch(ctx, m.ID); err == nil {
 			peer.Status = &status
@@ -247,7 +247,7 @@ func (c *Controller) propose(ctx context.Context, p Proposal) {
 		c.cfg.Changes.WithLabelValues(string(d.action)).Inc()
 		c.cfg.Audit(string(d.action), d.member)
 		c.env.Log.Info("proposed an automatic membership change", zap.String("action", string(d.action)),
-			zap.String("member-id", remote.Hex(d.member)), zap.String("reason", d.reason))
+			zap.String("member-id", peercall.Hex(d.member)), zap.String("reason", d.reason))
 		if d.action == removeEmptied && sleep.For(ctx, c.env.Heartbeat) { // the addition need not wait for a whole period
 			c.cfg.Arrived.Notify()
 		}
@@ -258,7 +258,7 @@ func (c *Controller) propose(ctx context.Context, p Proposal) {
 func (c *Controller) wait(d decision) {
 	if d != c.waiting && d.member != 0 {
 		c.env.Log.Warn("postponed an automatic membership change",
-			zap.String("member-id", remote.Hex(d.member)), zap.String("reason", d.reason))
+			zap.String("member-id", peercall.Hex(d.member)), zap.String("reason", d.reason))
 	}
 	c.waiting = d
 }

@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/progress"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
-	"sluice/runtime/workers/remote"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
@@ -120,7 +120,7 @@ func decode(encoded []byte, local uint64) (m message, err error) {
 	case err != nil:
 		return m, fmt.Errorf("decode scrub message: %w", err)
 	case m.To != local:
-		return m, fmt.Errorf("scrub message is for member %s", remote.Hex(m.To))
+		return m, fmt.Errorf("scrub message is for member %s", peercall.Hex(m.To))
 	case m.Version != announce.ApplyVersion:
 		return m, fmt.Errorf("scrub message has apply version %d, want %d", m.Version, announce.ApplyVersion)
 	case m.Announce != nil && (m.Announce.Token == 0 || m.Announce.Bytes < 1 || m.Announce.Start.Revision < 0):
@@ -266,7 +266,7 @@ func describe(v *verdict, j judgement) (lines []string) {
 		default:
 			text = fmt.Sprintf("reports %+v %+v", r.Digest, r.Membership)
 		}
-		lines = append(lines, remote.Hex(v.Reports[i].Member)+" "+text)
+		lines = append(lines, peercall.Hex(v.Reports[i].Member)+" "+text)
 	}
 	return lines
 }

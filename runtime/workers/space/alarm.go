@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
-	"sluice/runtime/workers/remote"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 )
@@ -90,7 +90,7 @@ func (g *Guard) setAlarm(ctx context.Context, vs voters) error {
 	if needed {
 		var low []string
 		for _, id := range vs.low() {
-			low = append(low, remote.Hex(id))
+			low = append(low, peercall.Hex(id))
 		}
 		g.env.Log.Warn("too few voters have free disk space; raising the NOSPACE alarm",
 			zap.Strings("low-member-ids", low), g.cfg.Usage.Largest())
@@ -102,8 +102,8 @@ func (g *Guard) setAlarm(ctx context.Context, vs voters) error {
 
 // fetch refreshes the announcements of the other voters. If one does not respond in time, its last one counts.
 func (g *Guard) fetch(ctx context.Context) {
-	others := remote.Others(g.cfg.Tables().Members.Voters(), g.env.ID)
-	remote.FanOut(ctx, others, g.env.Election/2, func(ctx context.Context, m members.Member) (err error) {
+	others := peercall.Others(g.cfg.Tables().Members.Voters(), g.env.ID)
+	peercall.FanOut(ctx, others, g.env.Election/2, func(ctx context.Context, m members.Member) (err error) {
 		if !g.cfg.Network.ActiveSince(m.ID).IsZero() {
 			_, err = g.cfg.Board.Fetch(ctx, m.ID)
 		}

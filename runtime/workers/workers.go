@@ -1,11 +1,11 @@
-// Package recovery builds and runs a member's recovery workers: the status board, the fence, the scrubber, the three
+// Package workers builds and runs a member's recovery workers: the status board, the fence, the scrubber, the three
 // parts of repair, the roles controller, backups, the archive, and automatic compaction and defragmentation. Their
 // rules are in their own packages.
 //
 // Workers are set up in the order in which a member comes to exist. New needs only the configuration. Open needs the
 // member's identity and provides the board and the fence, which the stages use. Build follows the stages and precedes
 // the network. A worker that no other component calls needs neither: its row in runtime/wiring.go builds it.
-package recovery
+package workers
 
 import (
 	"cmp"

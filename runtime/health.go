@@ -3,15 +3,15 @@ package runtime
 import (
 	"context"
 
+	"sluice/runtime/workers"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/health"
-	"sluice/runtime/workers/recovery"
 	"sluice/stages/apply/members"
 )
 
 // Recovery configures how a member detects damage, replaces lost members and keeps backups. The zero value turns
 // all of it off.
-type Recovery = recovery.Options
+type Recovery = workers.Options
 
 // ErrFenced rejects work that depends on the data of a fenced member.
 var ErrFenced = fence.ErrFenced

@@ -1,5 +1,5 @@
-// Package remote has the types and call patterns of requests to peers outside the raft protocol.
-package remote
+// Package peercall has the types and call patterns of requests to peers outside the raft protocol.
+package peercall
 
 import (
 	"context"

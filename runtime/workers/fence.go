@@ -1,12 +1,12 @@
-package recovery
+package workers
 
 import (
 	"context"
 	"fmt"
 
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
-	"sluice/runtime/workers/remote"
 )
 
 // openFence restores the fence from its marker.
@@ -30,7 +30,7 @@ func (w *Workers) fencePeers() (peers []fence.Peer) {
 	if table == nil { // apply is not built yet
 		return nil
 	}
-	for _, x := range remote.Others(table.List(), w.env.ID) {
+	for _, x := range peercall.Others(table.List(), w.env.ID) {
 		peers = append(peers, fence.Peer{ID: x.ID, URLs: x.PeerURLs})
 	}
 	return peers

@@ -1,13 +1,13 @@
-package recovery
+package workers
 
 import (
 	"context"
 	"time"
 
 	"sluice/internal/changed"
+	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/integrity"
-	"sluice/runtime/workers/remote"
 )
 
 func (w *Workers) openIntegrity() {
@@ -23,7 +23,7 @@ func (w *Workers) otherVoters() (others []integrity.Peer, ok bool) {
 	if table == nil || w.stages.Raft == nil { // the stages are not built yet
 		return nil, false
 	}
-	for _, m := range remote.Others(table.Voters(), w.env.ID) {
+	for _, m := range peercall.Others(table.Voters(), w.env.ID) {
 		state := integrity.Down
 		switch status, announced := w.Board.Peer(m.ID); {
 		case status.Fenced || status.ChangedValues > 0:
