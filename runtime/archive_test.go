@@ -14,6 +14,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/offline/restore"
+	"sluice/runtime/workers/archive"
 	"sluice/runtime/workers/fence"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -77,11 +79,11 @@ func unbroken(t *testing.T, source replay.Source, revision int64) {
 }
 
 // restoreArchive restores a sole member without a bump, and returns its configuration.
-func restoreArchive(t *testing.T, source replay.Source, target replay.Target) (Config, RestoreResult) {
+func restoreArchive(t *testing.T, source replay.Source, target replay.Target) (Config, restore.Result) {
 	t.Helper()
 	cfg := testConfig(t, t.TempDir(), Mailboxes{})
 	cfg.UnsafeNoFsync, cfg.MappingBytes = true, 64<<20
-	result, err := Restore(t.Context(), RestoreConfig{
+	result, err := restore.Run(t.Context(), restore.Config{
 		Archive: source, Target: target, Name: cfg.Name, DataDir: cfg.DataDir,
 		InitialClusterToken: "after " + source.History,
 		AdvertisePeerURLs:   cfg.AdvertisePeerURLs, InitialCluster: cfg.InitialCluster,
@@ -112,7 +114,7 @@ func uploaders(c *cluster) (list []int) {
 		if m == nil {
 			continue
 		}
-		if status := m.recovery.Board.Local().Archive; status != nil && status.Uploading {
+		if status := m.workers.Board.Local().Archive; status != nil && status.Uploading {
 			list = append(list, i)
 		}
 	}
@@ -206,7 +208,7 @@ func TestIdleClusterUploadsOnlyIdleRecords(t *testing.T) {
 				t.Errorf("uploaded %s", name)
 			}
 		}
-		if status := c.members[c.leader()].recovery.Board.Local().Archive; status.Lag != 0 {
+		if status := c.members[c.leader()].workers.Board.Local().Archive; status.Lag != 0 {
 			t.Errorf("status %+v", status)
 		}
 	})
@@ -223,7 +225,7 @@ func TestStoppingAllMembersFlushesTheArchive(t *testing.T) {
 func TestFollowerUploadsForALeaderWithoutArchive(t *testing.T) {
 	inArchiveCluster(t, func(cfg *Config) {
 		if cfg.Name == "m3" {
-			cfg.Archive = ArchiveOptions{}
+			cfg.Archive = archive.Options{}
 		}
 	}, func(t *testing.T, c *cluster, s replay.Source) {
 		time.Sleep(5 * time.Second)
@@ -320,7 +322,7 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 		},
 		"a restore": func(t *testing.T, cfg Config, _ string) Config {
 			restored, _ := restoreArchive(t, sourceOf(cfg), replay.Target{Revision: 3})
-			restored.Recovery = cfg.Recovery
+			restored.Options = cfg.Options
 			return restored
 		},
 		"a forced new cluster": func(_ *testing.T, cfg Config, _ string) Config {
@@ -334,7 +336,7 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 		"a rollback that has overtaken the archive": func(t *testing.T, cfg Config, earlierCopy string) Config {
 			cfg.DataDir = earlierCopy
 			offline := cfg
-			offline.Archive = ArchiveOptions{}
+			offline.Archive = archive.Options{}
 			writeAndStop(t, offline, "offline", 10)
 			return cfg
 		},

@@ -4,24 +4,15 @@ import (
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/join"
 	"sluice/runtime/start/restorable"
-	"sluice/runtime/workers"
 	"sluice/runtime/workers/space"
 	"sluice/stages/apply/members"
-)
-
-// The types of --initial-cluster-state=auto; see docs/clustering.md.
-type (
-	// AutoOptions is Config.Auto. Its Transport is required.
-	AutoOptions = join.Options
-	// AutoReply is the result of one of the transport's requests.
-	AutoReply = join.Reply
 )
 
 func (c *Config) newSeeker(storage bootstrap.Config, volumes *space.Volumes) *join.Seeker {
 	return &join.Seeker{
 		Options: *c.Auto, Storage: storage, Interval: c.Heartbeat, BcryptCost: c.BcryptCost,
 		Conditions: c.Conditions, Audit: c.Audit, CheckRoom: volumes.CheckCopy,
-		Role: workers.Options(c.Recovery).Role(), LearnersMax: c.LearnersMax,
+		Role: c.Role(), LearnersMax: c.LearnersMax,
 		Saved: c.places(),
 	}
 }
@@ -53,6 +44,6 @@ func newCatchUp(m *Member) join.CatchUp {
 	return join.CatchUp{
 		Transport: m.cfg.Auto.Transport, Place: m.boot.Place, SnapDir: m.cfg.snapDir(), Ready: m.ready,
 		Indexes:   func() (applied, committed uint64) { return m.applied.get(), m.replicate.Committed() },
-		Promotion: m.recovery.Promotion, Members: m.net.Members, ClusterID: m.boot.ClusterID,
+		Promotion: m.workers.Promotion, Members: m.net.Members, ClusterID: m.boot.ClusterID,
 	}
 }

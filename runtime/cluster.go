@@ -9,9 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/reconfig"
-	"sluice/runtime/start/retired"
-	"sluice/runtime/workers/leadership"
-	"sluice/runtime/workers/monitor"
 	"sluice/runtime/workers/system"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
@@ -20,27 +17,8 @@ import (
 	"sluice/tracing"
 )
 
-var (
-	// ErrInconsistent prevents the start of a member whose keys differ from its peers'.
-	ErrInconsistent = monitor.ErrInconsistent
-	// ErrNotLeader rejects a request that only the leader can serve.
-	ErrNotLeader = leadership.ErrNotLeader
-	// ErrBadTransferee rejects a leadership transfer to a member that is fenced or not a voter.
-	ErrBadTransferee = leadership.ErrBadTransferee
-	// ErrRemoved stops a member that was removed from its cluster.
-	ErrRemoved = leadership.ErrRemoved
-	// ErrSuperseded accompanies ErrRemoved if the member was replaced while its data directory was missing.
-	ErrSuperseded = retired.ErrSuperseded
-	// ErrDiskStalled means that a WAL write has been in progress for longer than Config.DiskStallMax.
-	ErrDiskStalled = errors.New("a WAL write is stalled")
-)
-
-// Founders is a discovery service for the members of a new cluster.
-type Founders interface {
-	// Join registers the member id and waits until all members have registered. self and the result have the format
-	// of --initial-cluster.
-	Join(ctx context.Context, id uint64, self string) (initialCluster string, err error)
-}
+// ErrDiskStalled means that a WAL write has been in progress for longer than Config.DiskStallMax.
+var ErrDiskStalled = errors.New("a WAL write is stalled")
 
 // MoveLeader transfers leadership to the voter target, which may be this member, and returns when target leads. It
 // returns context.DeadlineExceeded after the request timeout.
@@ -52,7 +30,7 @@ func (m *Member) MoveLeader(ctx context.Context, target uint64) error {
 func (m *Member) Forgot(uint64) { m.leadership.LeaderLost() }
 
 // ProposeConfChange sends a membership change through consensus and waits until raft knows it. If the change does not
-// pass the check, the result's Err says why. trip may be nil. A fenced member returns ErrFenced.
+// pass the check, the result's Err says why. trip may be nil. A fenced member returns fence.ErrFenced.
 //
 // A leader that is to be removed hands over first: afterwards nobody would listen to it, and its requests would be lost.
 func (m *Member) ProposeConfChange(
@@ -70,7 +48,7 @@ func (m *Member) ProposeConfChange(
 			return
 		}
 		if reconfig.IsPromotion(cc) {
-			_, _ = m.recovery.Board.Fetch(wait, m.Leader())
+			_, _ = m.workers.Board.Fetch(wait, m.Leader())
 		}
 		_ = m.propose.Barrier(wait, nil)
 	}
@@ -78,7 +56,7 @@ func (m *Member) ProposeConfChange(
 	if reconfig.IsPromotion(cc) && !m.net.ActiveSince(cc.GetNodeId()).IsZero() {
 		// The learner may have just started, or its volume may have filled since the last poll.
 		wait, cancel := context.WithTimeout(ctx, m.cfg.Election/4)
-		_, _ = m.recovery.Board.Fetch(wait, cc.GetNodeId()) // etcd has no status to give
+		_, _ = m.workers.Board.Fetch(wait, cc.GetNodeId()) // etcd has no status to give
 		cancel()
 	}
 	if err := m.changes.Early(cc); err != nil {

@@ -12,9 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"sluice/runtime/workers/leadership"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
 	"sluice/stages/propose"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/bubble"
@@ -124,13 +126,13 @@ func (n clusterNeighbours) Version(_ context.Context, urls []string) (server, cl
 	return m.cfg.Version.String(), m.net.Members().ClusterVersion(), nil
 }
 
-func (n clusterNeighbours) Cluster(_ context.Context, urls []string) (id uint64, list []NeighbourMember, err error) {
+func (n clusterNeighbours) Cluster(_ context.Context, urls []string) (id uint64, list []ask.Member, err error) {
 	m, err := n.at(urls)
 	if err != nil {
 		return 0, nil, err
 	}
 	for _, x := range m.net.Members().List() {
-		list = append(list, NeighbourMember(x))
+		list = append(list, ask.Member(x))
 	}
 	return m.ClusterID(), list, nil
 }
@@ -214,7 +216,7 @@ func (c *cluster) removed(i int) {
 	m := c.members[i]
 	<-m.Done()
 	c.members[i] = nil
-	if err := m.Stop(context.Background()); !errors.Is(err, ErrRemoved) {
+	if err := m.Stop(context.Background()); !errors.Is(err, leadership.ErrRemoved) {
 		c.t.Errorf("the removed member: %v", err)
 	}
 	c.cancels[i]()
@@ -398,10 +400,11 @@ func TestLeadershipIsHandedOver(t *testing.T) {
 	inCluster(t, 3, nil, func(t *testing.T, c *cluster) {
 		l, f := c.leader(), c.followers()
 		leader := c.members[l]
-		if err := c.members[f[0]].MoveLeader(t.Context(), c.members[f[1]].MemberID()); !errors.Is(err, ErrNotLeader) {
+		err := c.members[f[0]].MoveLeader(t.Context(), c.members[f[1]].MemberID())
+		if !errors.Is(err, leadership.ErrNotLeader) {
 			t.Errorf("a follower was asked to move the leader: %v", err)
 		}
-		if err := leader.MoveLeader(t.Context(), 4711); !errors.Is(err, ErrBadTransferee) {
+		if err := leader.MoveLeader(t.Context(), 4711); !errors.Is(err, leadership.ErrBadTransferee) {
 			t.Errorf("leadership for a stranger: %v", err)
 		}
 		if err := leader.MoveLeader(t.Context(), leader.MemberID()); err != nil {
@@ -561,7 +564,7 @@ func TestMembersComeAndGo(t *testing.T) {
 			<-m.Done()
 			err = m.Stop(t.Context())
 		}
-		if !errors.Is(err, ErrRemoved) {
+		if !errors.Is(err, leadership.ErrRemoved) {
 			t.Errorf("the removed member, started again: %v", err)
 		}
 	})

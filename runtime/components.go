@@ -20,11 +20,11 @@ import (
 	"sluice/stages/wire"
 )
 
-// newRecovery returns the recovery workers of a member that has only its configuration and volumes.
-func newRecovery(m *Member) *workers.Workers {
+// newWorkers returns the recovery workers of a member that has only its configuration and volumes.
+func newWorkers(m *Member) *workers.Set {
 	c := &m.cfg
 	return workers.New(workers.Config{
-		Options: c.Recovery, SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
+		Options: c.Options, SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
 		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
 		Auto: c.Auto, InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, Audit: c.Audit,
 		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
@@ -54,7 +54,7 @@ func (m *Member) buildSafeguards(out system.Proposer) {
 	})
 	m.alarms = system.Alarms{Member: m, Log: m.log, Usage: m.usage}
 	m.buildAdmission()
-	m.recovery.Build(workers.Stages{
+	m.workers.Build(workers.Stages{
 		Member: m, Store: m.apply, Raft: m.replicate, Alarms: m.alarms, Ready: m.ready,
 		Requests: m.meters.requests, Draining: m.backend.Draining, NextID: m.propose.NextID,
 		Propose: func(ctx context.Context, r *pb.InternalRaftRequest) (wire.Result, error) {
@@ -68,7 +68,7 @@ func (m *Member) buildSafeguards(out system.Proposer) {
 func (m *Member) buildRaftWorkers() {
 	m.leadership = leadership.New(m.env, leadership.Config{
 		Raft: m.replicate, Network: &m.net, Removed: m.removed, TickAdvance: m.cfg.TickAdvance,
-		Fenced: m.fence.Fenced, Board: m.recovery.Board, Lifetime: func() context.Context { return m.loops.ctx },
+		Fenced: m.fence.Fenced, Board: m.workers.Board, Lifetime: func() context.Context { return m.loops.ctx },
 		Space: func() *announce.Space { return m.space.LastStatus() }, // these two are built later
 		Stall: func() time.Duration { return m.disk.Stall() },
 		Urgent: func() bool { // the leader uploads the archive, from its WAL
@@ -97,17 +97,17 @@ func (m *Member) buildLeases() {
 func (m *Member) buildMonitors() {
 	proposer := system.NewTimed(m.propose, m.cfg.Metrics.RequestDuration)
 	m.versions = monitor.NewVersions(m.env, monitor.VersionsConfig{
-		Raft: m.recovery, Store: m.apply, Proposer: proposer, Peers: m.cfg.Neighbours,
+		Raft: m.workers, Store: m.apply, Proposer: proposer, Peers: m.cfg.Neighbours,
 		Ready: m.ready, Version: m.cfg.Version, DowngradeCheck: m.cfg.DowngradeCheck,
 	})
 	m.corruption = monitor.NewCorruption(m.env, monitor.CorruptionConfig{
-		Raft: m.recovery, Store: m.apply, Peers: m.cfg.Neighbours,
-		Barrier: m.propose.Barrier, RaiseAlarm: m.recovery.RaiseCorrupt,
-		RequestScrub: func() { m.recovery.Scrubber.RequestPass() }, // the scrubber is built later
+		Raft: m.workers, Store: m.apply, Peers: m.cfg.Neighbours,
+		Barrier: m.propose.Barrier, RaiseAlarm: m.workers.RaiseCorrupt,
+		RequestScrub: func() { m.workers.Scrubber.RequestPass() }, // the scrubber is built later
 		Interval:     m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
 	})
 	m.disk = monitor.NewDisk(m.env, monitor.DiskConfig{
-		WriteDuration: m.persist.Stalled, StallMax: m.cfg.diskStallMax(), Board: m.recovery.Board,
+		WriteDuration: m.persist.Stalled, StallMax: m.cfg.diskStallMax(), Board: m.workers.Board,
 		Voters: func() []members.Member { return m.net.Members().Voters() },
 	})
 	m.service = monitor.NewService(m.env, m.replicate, &m.net)
@@ -122,7 +122,7 @@ func (m *Member) buildMonitors() {
 			if err := m.net.announce(ctx); err != nil {
 				return err
 			}
-			return m.recovery.Promotion.Await(ctx, m.env)
+			return m.workers.Promotion.Await(ctx, m.env)
 		},
 	})
 }

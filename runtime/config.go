@@ -3,7 +3,6 @@ package runtime
 import (
 	"cmp"
 	"context"
-	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,6 +10,9 @@ import (
 	"sluice/internal/clientapi"
 	"sluice/internal/condition"
 	"sluice/runtime/settings"
+	"sluice/runtime/start/bootstrap"
+	"sluice/runtime/start/join"
+	"sluice/runtime/workers"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -34,13 +36,13 @@ type Config struct {
 
 	// Auto, if set, lets a member without data decide whether to found or join a cluster, and New waits until it can.
 	// NewCluster, LookUp and Founders must then be unset.
-	Auto *AutoOptions
+	Auto *join.Options
 	// Audit is told of each membership change that the member makes by itself. It must not block, and may be nil.
 	Audit func(action string, member uint64)
 
 	// Neighbours asks the other members. nil: they do not answer.
 	Neighbours Neighbours
-	Resolver   Resolver // of the hosts in peer URLs; nil is SystemResolver
+	Resolver   bootstrap.Resolver // of the hosts in peer URLs; nil is bootstrap.SystemResolver
 
 	Heartbeat      time.Duration
 	Election       time.Duration
@@ -88,7 +90,7 @@ type Config struct {
 	// it never does.
 	LearnerPromoteLag uint64
 
-	Recovery
+	workers.Options
 
 	// Checks of this member's keys against the others': at the start of an initialised member, by the leader
 	// every CorruptCheck (0: never), and by the leader of what was compacted, every CompactHashCheck (0: never).
@@ -132,7 +134,7 @@ type Config struct {
 	// LookUp finds the initial cluster where InitialCluster does not tell it, and Founders those who found the
 	// cluster together with this member; nil: all is in InitialCluster. Both are asked only without a log.
 	LookUp   func(ctx context.Context) (initialCluster string, err error)
-	Founders Founders
+	Founders bootstrap.Founders
 
 	// Network makes the connections to the other members, which begin with its Run; nil in a member that is
 	// its whole cluster for ever. What it returns is closed if the member is abandoned.
@@ -164,11 +166,12 @@ func (m Mailboxes) withDefaults() Mailboxes {
 	return m
 }
 
-func (c *Config) memberDir() string { return filepath.Join(c.DataDir, "member") }
-func (c *Config) snapDir() string   { return filepath.Join(c.memberDir(), "snap") }
-func (c *Config) dbPath() string    { return filepath.Join(c.snapDir(), "db") }
+func (c *Config) layout() bootstrap.Config { return bootstrap.Layout(c.DataDir, c.WALDir) }
 
-func (c *Config) walDir() string { return cmp.Or(c.WALDir, filepath.Join(c.memberDir(), "wal")) }
+func (c *Config) memberDir() string { return c.layout().MemberDir }
+func (c *Config) snapDir() string   { return c.layout().SnapDir }
+func (c *Config) dbPath() string    { return c.layout().Backend.Path }
+func (c *Config) walDir() string    { return c.layout().WAL.Dir }
 
 func (c *Config) segmentBytes() int64 { return cmp.Or(c.SegmentBytes, wal.SegmentBytes) }
 
@@ -200,7 +203,7 @@ func (c Config) withDefaults() Config {
 		c.Settings = settings.New(settings.Config{})
 	}
 	c.Neighbours = cmp.Or[Neighbours](c.Neighbours, nobody{})
-	c.Resolver = cmp.Or[Resolver](c.Resolver, SystemResolver{})
+	c.Resolver = cmp.Or[bootstrap.Resolver](c.Resolver, bootstrap.SystemResolver{})
 	if c.Audit == nil {
 		c.Audit = func(string, uint64) {}
 	}

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"sluice/internal/pacer"
+	"sluice/runtime/workers/fence"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/courtesy"
@@ -54,7 +55,7 @@ func (m *Member) Applied(ctx context.Context, index uint64) error {
 // may be wrong. admission.go lists the checks on the way.
 func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
 	if r.Compaction != nil && m.fence.Fenced() {
-		return wire.Result{}, ErrFenced
+		return wire.Result{}, fence.ErrFenced
 	}
 	result, err := m.timed.Propose(ctx, r, lane)
 	if result.Physical != nil {
@@ -102,7 +103,7 @@ func (m *Member) BufferedBytes() int64 { return m.backend.SealedBytes() }
 
 // Snapshot returns the length and the content of a consistent image of the database. The caller closes it.
 // The image is checked while it is read: damage fails the call or a read, always before the end.
-// On a fenced member, the call or the next read returns ErrFenced.
+// On a fenced member, the call or the next read returns fence.ErrFenced.
 func (m *Member) Snapshot(ctx context.Context) (int64, io.ReadCloser, error) {
 	if err := m.Fenced(); err != nil {
 		return 0, nil, err
@@ -118,7 +119,7 @@ func (m *Member) Snapshot(ctx context.Context) (int64, io.ReadCloser, error) {
 func (m *Member) Hash(ctx context.Context) (uint32, error) { return m.apply.Hash(ctx) }
 
 // Defragment rewrites the database without its free pages, while reads and writes go on. A fenced member returns
-// ErrFenced: its file is evidence.
+// fence.ErrFenced: its file is evidence.
 func (m *Member) Defragment(ctx context.Context) error {
 	if err := m.Fenced(); err != nil {
 		return err

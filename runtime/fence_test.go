@@ -12,6 +12,7 @@ import (
 
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
+	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/leases"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
@@ -55,7 +56,8 @@ func TestLeadershipAvoidsFencedMembers(t *testing.T) {
 		first, followers := c.leader(), c.followers()
 		fenced, sound := c.members[followers[0]], c.members[followers[1]]
 		fenced.fence.Raise(fence.DataDiffers, "")
-		expectErr(t, "transfer", c.members[first].MoveLeader(t.Context(), fenced.MemberID()), ErrBadTransferee)
+		expectErr(t, "transfer", c.members[first].MoveLeader(t.Context(), fenced.MemberID()),
+			leadership.ErrBadTransferee)
 
 		c.members[first].fence.Raise(fence.DataDiffers, "")
 		term := sound.Term()
@@ -88,7 +90,7 @@ func TestFencedMemberWithOnlyCompleteLogPassesItOn(t *testing.T) {
 		c.ready(behind)
 		c.ready(fenced)
 		time.Sleep(time.Second)
-		expectErr(t, "after a restart", c.members[fenced].Fenced(), ErrFenced)
+		expectErr(t, "after a restart", c.members[fenced].Fenced(), fence.ErrFenced)
 		if value, _ := read(t, c.members[behind], "k"); value != "v" || c.leader() != behind {
 			t.Errorf("read %q, and member %d leads", value, c.leader())
 		}
@@ -157,20 +159,20 @@ func TestFencedMemberStartsNoMaintenance(t *testing.T) {
 
 		m.fence.Raise(fence.DataDiffers, "")
 		_, err = io.Copy(io.Discard, backup)
-		expectErr(t, "backup in flight", errors.Join(err, backup.Close()), ErrFenced)
+		expectErr(t, "backup in flight", errors.Join(err, backup.Close()), fence.ErrFenced)
 		_, err = image.WriteTo(io.Discard)
-		expectErr(t, "snapshot in flight", errors.Join(err, image.Close()), ErrFenced)
+		expectErr(t, "snapshot in flight", errors.Join(err, image.Close()), fence.ErrFenced)
 		if _, ok := m.snapshots.Image(offer.GetMetadata().GetIndex()); ok {
 			t.Error("an earlier snapshot can still be sent")
 		}
 		_, _, err = m.Snapshot(ctx)
-		expectErr(t, "backup", err, ErrFenced)
+		expectErr(t, "backup", err, fence.ErrFenced)
 		_, err = m.Propose(ctx, &wire.Request{Compaction: &wire.CompactionRequest{Revision: revision}}, propose.Client)
-		expectErr(t, "compaction", err, ErrFenced)
+		expectErr(t, "compaction", err, fence.ErrFenced)
 		_, err = m.ProposeConfChange(ctx, members.Add(members.Member{ID: 7, PeerURLs: []string{peerURL(7)}}), nil)
-		expectErr(t, "membership change", err, ErrFenced)
-		expectErr(t, "defragmentation", m.Defragment(ctx), ErrFenced)
-		expectErr(t, "CORRUPT alarm", m.recovery.RaiseCorrupt(ctx, 7), ErrFenced)
+		expectErr(t, "membership change", err, fence.ErrFenced)
+		expectErr(t, "defragmentation", m.Defragment(ctx), fence.ErrFenced)
+		expectErr(t, "CORRUPT alarm", m.workers.RaiseCorrupt(ctx, 7), fence.ErrFenced)
 	})
 }
 
@@ -180,7 +182,7 @@ func TestForceNewClusterRefusesFencedDirectory(t *testing.T) {
 		c.stopAll()
 		c.configs[0].ForceNewCluster = true
 		_, err := New(t.Context(), c.configs[0])
-		expectErr(t, "start", err, ErrFenced)
+		expectErr(t, "start", err, fence.ErrFenced)
 		expectErr(t, "remove the marker", fence.Remove(c.configs[0].snapDir()), nil)
 		m := c.start(0)
 		c.ready(0)

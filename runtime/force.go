@@ -17,6 +17,7 @@ import (
 	"sluice/runtime/start/notice"
 	"sluice/runtime/start/restorable"
 	"sluice/runtime/workers/archive"
+	"sluice/runtime/workers/leadership"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -37,7 +38,7 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 	}
 	table := m.apply.Tables().Members
 	if table.Removed(m.boot.MemberID) {
-		return ErrRemoved
+		return leadership.ErrRemoved
 	}
 	mark := zap.String("path", m.boot.ForceMark())
 	if !m.boot.BumpPending() && m.boot.ForceIsLeftOver(table) {

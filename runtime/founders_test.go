@@ -12,6 +12,7 @@ import (
 
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // registry answers Join with a text, and notes what was asked.
@@ -81,7 +82,7 @@ func TestFounderWithLostDirectoryRefused(t *testing.T) {
 	local := members.MemberID([]string{url1}, "etcd-cluster")
 	cfg := testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{})
 	cfg.Logger, cfg.InitialCluster, cfg.Founders = zap.NewNop(), "m1="+url1, &registry{text: threeMembers}
-	cfg.Neighbours = neighbours{url3: neighbour{members: []NeighbourMember{
+	cfg.Neighbours = neighbours{url3: neighbour{members: []ask.Member{
 		{ID: local, PeerURLs: []string{url1}, ClientURLs: []string{"http://127.0.0.1:1"}},
 	}}}
 	_, err := New(t.Context(), cfg)

@@ -9,10 +9,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/runtime/peercall"
 	"sluice/runtime/workers/monitor"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // largeStore takes scanTime to hash.
@@ -28,9 +28,9 @@ func (s largeStore) View() *apply.View {
 // silentPeer records the deadline of a request for its hash.
 type silentPeer struct{ deadline time.Time }
 
-func (p *silentPeer) HashKV(ctx context.Context, _ []string, _ int64) (peercall.Hash, error) {
+func (p *silentPeer) HashKV(ctx context.Context, _ []string, _ int64) (ask.Hash, error) {
 	p.deadline, _ = ctx.Deadline()
-	return peercall.Hash{}, errSilent
+	return ask.Hash{}, errSilent
 }
 
 func TestCorruptionCheckGivesPeersTimeToHashAndNamesThoseThatFail(t *testing.T) {
@@ -44,7 +44,7 @@ func TestCorruptionCheckGivesPeersTimeToHashAndNamesThoseThatFail(t *testing.T) 
 	env, peer := m.env, new(silentPeer)
 	env.Log = zap.New(core)
 	check := monitor.NewCorruption(env, monitor.CorruptionConfig{
-		Raft: m.recovery, Store: largeStore{m.apply}, Peers: peer, Barrier: m.propose.Barrier,
+		Raft: m.workers, Store: largeStore{m.apply}, Peers: peer, Barrier: m.propose.Barrier,
 	})
 	began := time.Now()
 	if err := check.Check(t.Context()); err != nil {

@@ -10,7 +10,7 @@ import (
 
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
-	answers := m.recovery.Calls()
+	answers := m.workers.Calls()
 	answers[leases.CallRenew] = m.leases.ServeRenew
 	answers[leases.CallRenewals] = m.leases.ServeRenewals
 	answers[leases.CallQueries] = m.leases.ServeQueries

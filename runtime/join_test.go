@@ -14,6 +14,7 @@ import (
 
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/tests/testkit/slow"
 )
 
@@ -23,12 +24,12 @@ type neighbours map[string]neighbour
 // neighbour is what one other member answers.
 type neighbour struct {
 	cluster   uint64
-	members   []NeighbourMember
+	members   []ask.Member
 	version   string // of the server
 	decided   string // cluster version
 	downgrade bool
-	hash      func(rev int64) (NeighbourHash, error)
-	promote   func(id uint64, token string) ([]NeighbourMember, error)
+	hash      func(rev int64) (ask.Hash, error)
+	promote   func(id uint64, token string) ([]ask.Member, error)
 }
 
 var errSilent = errors.New("connection refused")
@@ -47,7 +48,7 @@ func (n neighbours) Version(_ context.Context, urls []string) (server, cluster s
 	return x.version, x.decided, err
 }
 
-func (n neighbours) Cluster(_ context.Context, urls []string) (uint64, []NeighbourMember, error) {
+func (n neighbours) Cluster(_ context.Context, urls []string) (uint64, []ask.Member, error) {
 	x, err := n.at(urls)
 	return x.cluster, slices.Clone(x.members), err
 }
@@ -63,7 +64,7 @@ func (n neighbours) TimeToLive(context.Context, []string, int64) (granted, remai
 	return 0, 0, errSilent
 }
 
-func (n neighbours) Promote(_ context.Context, urls []string, id uint64, token string) ([]NeighbourMember, error) {
+func (n neighbours) Promote(_ context.Context, urls []string, id uint64, token string) ([]ask.Member, error) {
 	x, err := n.at(urls)
 	if err != nil {
 		return nil, err
@@ -71,10 +72,10 @@ func (n neighbours) Promote(_ context.Context, urls []string, id uint64, token s
 	return x.promote(id, token)
 }
 
-func (n neighbours) HashKV(_ context.Context, urls []string, rev int64) (NeighbourHash, error) {
+func (n neighbours) HashKV(_ context.Context, urls []string, rev int64) (ask.Hash, error) {
 	x, err := n.at(urls)
 	if err != nil {
-		return NeighbourHash{}, err
+		return ask.Hash{}, err
 	}
 	return x.hash(rev)
 }
@@ -152,7 +153,7 @@ func TestInitialClusterRefused(t *testing.T) {
 func TestLostDirectoryRefused(t *testing.T) {
 	cfg := testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{})
 	local := members.MemberID([]string{url1}, "etcd-cluster")
-	list := []NeighbourMember{{ID: local, PeerURLs: []string{url1}, Name: "m1"}}
+	list := []ask.Member{{ID: local, PeerURLs: []string{url1}, Name: "m1"}}
 	known := neighbours{url3: {cluster: 7, members: list}}
 	cfg.Logger, cfg.InitialCluster, cfg.Neighbours = zap.NewNop(), threeMembers, known
 	m, err := New(t.Context(), cfg)
@@ -171,8 +172,8 @@ func TestLostDirectoryRefused(t *testing.T) {
 }
 
 // running is a cluster of two that has added m1.
-func running() (neighbours, []NeighbourMember) {
-	list := []NeighbourMember{
+func running() (neighbours, []ask.Member) {
+	list := []ask.Member{
 		{ID: 30, PeerURLs: []string{url3}, Name: "c", ClientURLs: []string{"http://c:1"}},
 		{ID: 10, PeerURLs: []string{url1}, IsLearner: true},
 		{ID: 20, PeerURLs: []string{url2}, Name: "b", ClientURLs: []string{"http://b:1"}},
@@ -219,8 +220,8 @@ func TestJoinRefused(t *testing.T) {
 		"&{ID:14 RaftAttributes:{PeerURLs:[" + url2 + "] IsLearner:false} Attributes:{Name:b ClientURLs:[http://b:1]}} " +
 		"&{ID:1e RaftAttributes:{PeerURLs:[" + url3 + "] IsLearner:false} Attributes:{Name:c ClientURLs:[http://c:1]}}" +
 		"] RemovedMemberIDs:[]}"
-	decide := func(version string) func(neighbours, []NeighbourMember, *Config) {
-		return func(n neighbours, _ []NeighbourMember, _ *Config) {
+	decide := func(version string) func(neighbours, []ask.Member, *Config) {
+		return func(n neighbours, _ []ask.Member, _ *Config) {
 			for u, x := range n {
 				x.decided = version
 				n[u] = x
@@ -228,25 +229,25 @@ func TestJoinRefused(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		change func(neighbours, []NeighbourMember, *Config)
+		change func(neighbours, []ask.Member, *Config)
 		want   string
 	}{
-		"nobody answers": {func(n neighbours, _ []NeighbourMember, _ *Config) { clear(n) },
+		"nobody answers": {func(n neighbours, _ []ask.Member, _ *Config) { clear(n) },
 			"cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"},
-		"alone": {func(_ neighbours, _ []NeighbourMember, c *Config) { c.InitialCluster = "m1=" + url1 },
+		"alone": {func(_ neighbours, _ []ask.Member, c *Config) { c.InitialCluster = "m1=" + url1 },
 			"cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"},
-		"not added": {func(_ neighbours, _ []NeighbourMember, c *Config) { c.InitialCluster += ",m4=http://127.0.0.1:5" },
+		"not added": {func(_ neighbours, _ []ask.Member, c *Config) { c.InitialCluster += ",m4=http://127.0.0.1:5" },
 			"error validating peerURLs " + shown + ": member count is unequal"},
-		"other URLs": {func(_ neighbours, _ []NeighbourMember, c *Config) {
+		"other URLs": {func(_ neighbours, _ []ask.Member, c *Config) {
 			c.InitialCluster = "m1=http://127.0.0.1:9,m2=" + url2 + ",m3=" + url3
 		}, "error validating peerURLs " + shown + ": PeerURLs: no match found for existing member (a, [" + url1 + "]), " +
 			"last resolver error (resolved urls: \"" + url1 + "\" != "},
-		"started before": {func(_ neighbours, l []NeighbourMember, _ *Config) { l[1].ClientURLs = []string{"http://a:1"} },
+		"started before": {func(_ neighbours, l []ask.Member, _ *Config) { l[1].ClientURLs = []string{"http://a:1"} },
 			"member a has already been bootstrapped"},
 		"newer cluster":         {decide("3.8.0"), "incompatible with current running cluster"},
 		"older cluster":         {decide("2.3.0"), "incompatible with current running cluster"},
 		"no version is decided": {decide("not_decided"), "incompatible with current running cluster"},
-		"downgrading": {func(n neighbours, _ []NeighbourMember, _ *Config) {
+		"downgrading": {func(n neighbours, _ []ask.Member, _ *Config) {
 			for u, x := range n {
 				x.downgrade = true
 				n[u] = x

@@ -79,7 +79,7 @@ type Member struct {
 
 	// The components around the stages, fixed at New.
 	net        network
-	recovery   *workers.Workers
+	workers    *workers.Set
 	fence      *fence.Fence // workers.Fence, which every request reads
 	leadership *leadership.Controller
 	snapshots  *snapshots.Source
@@ -169,8 +169,8 @@ func (m *Member) build() error {
 		apply: applyOut{m}, replicate: replicatePropose{m},
 		prevWanted: func() bool { return m.watch.WantsPrev() }, // watch and propose exist before the first entry
 		awaited:    func(id uint64) bool { return m.propose.Awaited(id) },
-		marked:     func(token uint64, acquire func() *apply.View) { m.recovery.Scrubber.Marked(token, acquire) },
-		applied:    m.recovery.ArchiveFeed(),
+		marked:     func(token uint64, acquire func() *apply.View) { m.workers.Scrubber.Marked(token, acquire) },
+		applied:    m.workers.ArchiveFeed(),
 	})
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (m *Member) build() error {
 	m.buildMonitors()
 	m.restoreGuard = newRestoreGuard(m)
 	m.buildSafeguards(m.propose)
-	m.recovery.BuildArchive(m.boot, m.cfg.leaseTTLMin())
+	m.workers.BuildArchive(m.boot, m.cfg.leaseTTLMin())
 	return m.net.make(m)
 }
 
@@ -222,7 +222,7 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	view := m.apply.View()
 	defer view.Release()
 	if view.Members.Removed(m.boot.MemberID) {
-		return ErrRemoved
+		return leadership.ErrRemoved
 	}
 	if err := m.boot.Reconcile(view.Members); err != nil {
 		return err
@@ -249,7 +249,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		Store: mvcc.Config{
 			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: storeMetrics(m.cfg.Metrics),
 			PrevWanted: edges.prevWanted, ResponseBytesMax: m.cfg.ResponseBytesMax,
-			CompactionsReadAll: m.cfg.CompactHashCheck > 0, Changed: m.recovery.Integrity,
+			CompactionsReadAll: m.cfg.CompactHashCheck > 0, Changed: m.workers.Integrity,
 		},
 		Tokens: m.tokens,
 		LeaderTerm: func() uint64 {
@@ -274,10 +274,10 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 	box := m.cfg.Mailboxes
 	m.changes = &reconfig.Checker{
 		Strict: m.cfg.StrictReconfig, Members: func() *members.Table { return m.apply.Tables().Members },
-		ActiveSince: m.net.ActiveSince, Fenced: m.recovery.PeerFenced, LowOnSpace: m.recovery.LowOnSpace,
-		Behind:  m.recovery.Behind,
-		Checks:  func(id uint64) bool { return m.net.Sluice(id) && m.recovery.PeerChecksChanges(id) },
-		SameURL: address.SameURL, LearnerLimit: m.recovery.CheckLearnerLimit, Log: m.log,
+		ActiveSince: m.net.ActiveSince, Fenced: m.workers.PeerFenced, LowOnSpace: m.workers.LowOnSpace,
+		Behind:  m.workers.Behind,
+		Checks:  func(id uint64) bool { return m.net.Sluice(id) && m.workers.PeerChecksChanges(id) },
+		SameURL: address.SameURL, LearnerLimit: m.workers.CheckLearnerLimit, Log: m.log,
 		Promoted: m.cfg.Metrics.LearnerPromoteSuccesses, NotPromoted: m.cfg.Metrics.LearnerPromoteFailures,
 	}
 	m.replicate, err = replicate.New(replicate.Config{
@@ -373,7 +373,7 @@ func (m *Member) Stop(ctx context.Context) error {
 			m.leadership.HandOver(ctx)
 		}
 		m.beginStop()
-		m.outcome = m.recovery.RepairAfter(m.end(ctx))
+		m.outcome = m.workers.RepairAfter(m.end(ctx))
 	})
 	return m.outcome
 }
@@ -449,7 +449,7 @@ func (m *Member) drain(ctx context.Context) error {
 		{m.net.close, "network"},
 		{m.expireIn.Close, "expire"},
 		{m.watchIn.Close, "watch"},
-		{m.recovery.CloseArchive, "archive"},
+		{m.workers.CloseArchive, "archive"},
 	} {
 		step.close()
 		if err := m.loops.await(ctx, step.loop); err != nil {
@@ -495,6 +495,6 @@ func (m *Member) mailboxes() []mailbox.Metered {
 	boxes = append(boxes, m.apply.Mailboxes()...)
 	boxes = append(boxes, m.propose.Mailboxes()...)
 	boxes = append(boxes, m.replicate.Mailboxes()...)
-	boxes = append(boxes, m.recovery.Mailboxes()...)
+	boxes = append(boxes, m.workers.Mailboxes()...)
 	return append(boxes, m.net.mailboxes()...)
 }

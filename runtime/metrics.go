@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/mvcc"
@@ -52,7 +52,7 @@ func replicateMetrics(x *metrics.Metrics) replicate.Metrics {
 		PastBytes: x.Own.RaftPastBytes, RereadBytes: x.Own.RaftRereadBytes,
 		Backlog: x.Own.RaftBacklogBytes, Unsynced: x.Own.RaftUnsyncedBytes, MsgAppDropped: x.Own.AppendsDropped,
 		Quorum: x.Own.RaftQuorum, Commit: x.Own.RaftCommit,
-		Acked: func(id uint64) tracing.Observer { return x.Peers.Acked.WithLabelValues(peercall.Hex(id)) },
+		Acked: func(id uint64) tracing.Observer { return x.Peers.Acked.WithLabelValues(text.Hex(id)) },
 	}
 }
 
@@ -71,7 +71,7 @@ func applyMetrics(x *metrics.Metrics) apply.Metrics {
 	return apply.Metrics{
 		Duration: applyDurations(x.ApplyDuration),
 		Alarm: func(member uint64, typ pb.AlarmType, raised bool) {
-			g := x.Alarms.WithLabelValues(peercall.Hex(member), typ.String())
+			g := x.Alarms.WithLabelValues(text.Hex(member), typ.String())
 			if raised {
 				g.Inc()
 			} else {

@@ -11,11 +11,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
-	"sluice/runtime/peercall"
 	"sluice/runtime/start/lineage"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // Network carries raft messages to the other members and brings theirs to the inbox it was made with. The
@@ -98,7 +98,7 @@ func (n *network) make(m *Member) (err error) {
 	}
 	n.outer, err = m.cfg.Network(NetworkConfig{
 		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
-		Answers: m.answers(), Streams: m.recovery.Streams(), Expels: m.restoreGuard.Expels, Lineage: n.lineage,
+		Answers: m.answers(), Streams: m.workers.Streams(), Expels: m.restoreGuard.Expels, Lineage: n.lineage,
 	})
 	if err == nil {
 		n.know(n.table.Load())
@@ -243,7 +243,7 @@ type Neighbours interface {
 	// while it has none.
 	Version(ctx context.Context, urls []string) (server, cluster string, err error)
 	// Cluster returns the cluster id and the members that a member knows.
-	Cluster(ctx context.Context, urls []string) (id uint64, members []NeighbourMember, err error)
+	Cluster(ctx context.Context, urls []string) (id uint64, members []ask.Member, err error)
 	// DowngradeEnabled says whether a member knows of a downgrade.
 	DowngradeEnabled(ctx context.Context, urls []string) (bool, error)
 	// Renew has the leader renew a lease, and returns its TTL in seconds. expire.ErrNotFound: no such lease.
@@ -252,16 +252,10 @@ type Neighbours interface {
 	TimeToLive(ctx context.Context, urls []string, id int64) (granted, remaining int64, err error)
 	// Promote has the leader promote a learner. token is the caller's, "" without one. The errors are those of
 	// members: ErrIDNotFound, ErrNotLearner, ErrLearnerNotReady.
-	Promote(ctx context.Context, urls []string, id uint64, token string) ([]NeighbourMember, error)
+	Promote(ctx context.Context, urls []string, id uint64, token string) ([]ask.Member, error)
 	// HashKV asks a member for the hash of its keys at rev, 0 for its current one.
-	HashKV(ctx context.Context, urls []string, rev int64) (NeighbourHash, error)
+	HashKV(ctx context.Context, urls []string, rev int64) (ask.Hash, error)
 }
-
-// NeighbourMember is an entry of a peer's member list, with the fields ID, PeerURLs, IsLearner, Name and ClientURLs.
-type NeighbourMember = peercall.Member
-
-// NeighbourHash is a peer's HashKV response: its current Revision, and HashRevision, CompactRevision and Hash.
-type NeighbourHash = peercall.Hash
 
 // nobody is the neighbourhood of a member that was given none: it does not answer.
 type nobody struct{}
@@ -271,7 +265,7 @@ var errNobody = errors.New("no peer transport is configured")
 func (nobody) Version(context.Context, []string) (server, cluster string, err error) {
 	return "", "", errNobody
 }
-func (nobody) Cluster(context.Context, []string) (uint64, []NeighbourMember, error) {
+func (nobody) Cluster(context.Context, []string) (uint64, []ask.Member, error) {
 	return 0, nil, errNobody
 }
 func (nobody) DowngradeEnabled(context.Context, []string) (bool, error)      { return false, errNobody }
@@ -279,9 +273,9 @@ func (nobody) Renew(context.Context, []string, int64) (ttl int64, err error) { r
 func (nobody) TimeToLive(context.Context, []string, int64) (granted, remaining int64, err error) {
 	return 0, 0, errNobody
 }
-func (nobody) Promote(context.Context, []string, uint64, string) ([]NeighbourMember, error) {
+func (nobody) Promote(context.Context, []string, uint64, string) ([]ask.Member, error) {
 	return nil, errNobody
 }
-func (nobody) HashKV(context.Context, []string, int64) (NeighbourHash, error) {
-	return NeighbourHash{}, errNobody
+func (nobody) HashKV(context.Context, []string, int64) (ask.Hash, error) {
+	return ask.Hash{}, errNobody
 }

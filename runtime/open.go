@@ -11,6 +11,7 @@ import (
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/notice"
 	"sluice/runtime/start/retired"
+	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/repair"
 	"sluice/runtime/workers/space"
 	"sluice/runtime/workers/worker"
@@ -32,15 +33,15 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 		return err
 	})
 	if errors.Is(err, repair.ErrRemoved) {
-		return nil, fmt.Errorf("%w: %w", err, ErrRemoved)
+		return nil, fmt.Errorf("%w: %w", err, leadership.ErrRemoved)
 	} else if err != nil {
 		return nil, err
 	}
-	m.recovery.Opened(outcome)
+	m.workers.Opened(outcome)
 
 	// Compare the data with the peers'.
 	if m.cfg.InitialCorruptCheck && m.boot.Existing {
-		if err := m.corruption.CheckOrFence(ctx, m.recovery.Fence, m.cfg.repairsItself()); err != nil {
+		if err := m.corruption.CheckOrFence(ctx, m.workers.Fence, m.cfg.repairsItself()); err != nil {
 			m.Abandon()
 			return nil, err
 		}
@@ -54,7 +55,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	local := m.home()
 	m.meterGates(&local)
 	m.setLive()
-	m.recovery.PublishHealth()
+	m.workers.PublishHealth()
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
 	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.boot.ForceMark(), m.net.Members))
@@ -112,12 +113,12 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	m.beginStop = sync.OnceFunc(func() { close(m.stopping) })
 	m.net.m = m // components may ask about connections while they are built
-	m.recovery = newRecovery(m)
+	m.workers = newWorkers(m)
 	m.pacing = newPacing(cfg.QuotaBytes, m.volumes)
 
 	storage := cfg.storageConfig(m.volumes)
 	storage.Backend.Meter, storage.Backend.Requests = m.meters.backend, m.meters.requests
-	storage.Backend.Volume, storage.Backend.Pacer = m.recovery, m.pacing.Pacer
+	storage.Backend.Volume, storage.Backend.Pacer = m.workers, m.pacing.Pacer
 	if cfg.Auto != nil {
 		storage.Seek = cfg.newSeeker(storage, m.volumes).Seek
 	}
@@ -136,13 +137,13 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	m.directory = retired.Directory{SnapDir: cfg.snapDir(), MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID}
 	if err = m.directory.Check(); err == nil {
-		err = m.recovery.Open(m.env, m.boot.ClusterID, m.boot.Existing)
+		err = m.workers.Open(m.env, m.boot.ClusterID, m.boot.Existing)
 	}
 	if err != nil {
 		m.closeStorage()
 		return nil, err
 	}
-	m.fence = m.recovery.Fence
+	m.fence = m.workers.Fence
 	return m, nil
 }
 

@@ -6,14 +6,10 @@ import (
 	"sluice/runtime/workers/space"
 )
 
-// ErrOutOfSpace means that this member cannot store entries, although the other members may. A request that fails with
-// it had no effect.
-var ErrOutOfSpace = space.ErrOutOfSpace
-
 // LowSpace describes this member's volume that is down to its reserve. It returns nil if there is none.
 func (m *Member) LowSpace() error { return m.space.Shortage() }
 
-// KeepingUp returns a context that ends with ErrOutOfSpace when this member has no room for its leader's entries.
+// KeepingUp returns a context that ends with space.ErrOutOfSpace when this member has no room for its leader's entries.
 // Clients should then use another member. Once this one applies entries again, it returns a new context.
 func (m *Member) KeepingUp() context.Context { return m.space.KeepingUp() }
 
@@ -23,7 +19,7 @@ func newSpaceGuard(m *Member, next space.Proposer) *space.Guard {
 	return space.NewGuard(m.env, m.volumes, space.GuardConfig{
 		Proposer: next, Tables: m.apply.Tables, RequestBytesMax: m.cfg.RequestBytesMax,
 		Applied: m.applied.get, Reclaim: m.logSpace.Reclaim, Metrics: m.cfg.Metrics.Registry(),
-		Alarm: m.alarms, Board: m.recovery.Board, Network: &m.net, Usage: m.usage,
+		Alarm: m.alarms, Board: m.workers.Board, Network: &m.net, Usage: m.usage,
 		Load: func() (l space.Load) {
 			for _, box := range inboxes {
 				l.Queued += box.Stats().Bytes

@@ -197,7 +197,7 @@ func (s *Stepped) Step(ctx context.Context, task Task) error {
 	case TaskSnapshot:
 		<-m.snapshots.Requested()
 		snapshot, err := m.snapshots.Create(ctx)
-		if errors.Is(err, ErrFenced) {
+		if errors.Is(err, fence.ErrFenced) {
 			return nil
 		}
 		if err != nil {
@@ -226,7 +226,7 @@ func (s *Stepped) RequestRepair() error {
 
 // PassScrub does what an agreed scrub pass would: it lifts the fence and lets the member be a donor.
 func (s *Stepped) PassScrub() error {
-	s.m.recovery.Board.Update(func(status *announce.Status) { status.PassAgreed = true })
+	s.m.workers.Board.Update(func(status *announce.Status) { status.PassAgreed = true })
 	return s.m.fence.Lift("simulated")
 }
 

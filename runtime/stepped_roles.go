@@ -31,17 +31,18 @@ type SteppedReview struct {
 
 // BeginReview starts a review of the membership. It returns nil if none is due.
 func (s *Stepped) BeginReview() *SteppedReview {
-	basis, due := s.m.recovery.Roles.Begin()
+	basis, due := s.m.workers.Roles.Begin()
 	if !due {
 		return nil
 	}
-	return &SteppedReview{s.m.recovery.Roles, s.m.recovery.Host, basis}
+	return &SteppedReview{s.m.workers.Roles, s.m.workers.Host, basis}
 }
 
 // PollApplicants calls the members that have asked to join. A member with Config.Auto does that before Decide.
 func (r *SteppedReview) PollApplicants(ctx context.Context) { r.basis.Applicants = r.host.Poll(ctx) }
 
-// CheckCatchUp returns ErrRestart if the member waits for data that no member has. A running one checks periodically.
+// CheckCatchUp returns repair.ErrRestart if the member waits for data that no member has. A running one checks
+// periodically.
 func (s *Stepped) CheckCatchUp(ctx context.Context) error { return newCatchUp(s.m).Check(ctx) }
 
 // Decide returns the automatic change that is due at now, or nil. The caller passes it to Raft().ProposeGuarded.

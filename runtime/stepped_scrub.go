@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"sluice/internal/version"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/scrub"
@@ -39,7 +40,7 @@ type SteppedScrubber struct {
 func (s *Stepped) Scrub(world ScrubWorld, seed uint64, sliceBytes int64) *SteppedScrubber {
 	scrubber := &SteppedScrubber{world: world}
 	ports := simulatedScrubPorts{Stage: s.m.apply, ScrubWorld: world, scrubber: scrubber}
-	cfg := s.m.recovery.ScrubConfig()
+	cfg := s.m.workers.ScrubConfig()
 	cfg.Store, cfg.Fence, cfg.Board, cfg.Connected = ports, ports, ports, func(uint64) bool { return false }
 	cfg.SliceBytes, cfg.ViewTimeout = sliceBytes, cfg.Election
 	scrubber.node = scrub.NewNode(s.m.env.ID, seed, world.Now(), s.m.log, cfg, ports)
@@ -76,7 +77,7 @@ func (p simulatedScrubPorts) Update(func(*announce.Status)) {}
 func (p simulatedScrubPorts) Peer(id uint64) (status announce.Status, known bool) {
 	known, same := p.Announced(id)
 	if same {
-		status.ApplyVersion = announce.ApplyVersion
+		status.ApplyVersion = version.Apply
 	}
 	return status, known
 }

@@ -9,7 +9,7 @@ import (
 
 // Usage reports on the keys and prefix quotas of a running member. The caller must not change the rows. Its cost to the
 // member is bounded however often it is called.
-func Usage(ctx context.Context, m *Member, q usage.Query) (usage.Report, error) {
+func (m *Member) Usage(ctx context.Context, q usage.Query) (usage.Report, error) {
 	report, err := m.usage.Report(ctx, q)
 	if err == nil {
 		report.Quotas = m.quota.Quotas()
@@ -18,7 +18,7 @@ func Usage(ctx context.Context, m *Member, q usage.Query) (usage.Report, error) 
 }
 
 // Quotas returns the prefix quotas of a running member and their use. Unlike Usage, it walks no keys.
-func Quotas(m *Member) []usage.Quota { return m.quota.Quotas() }
+func (m *Member) Quotas() []usage.Quota { return m.quota.Quotas() }
 
 func viewReader(store *apply.Stage) func(func(*apply.View)) {
 	return func(read func(*apply.View)) {

@@ -83,7 +83,7 @@ func stageLoops() []loop {
 		{name: "revoker", run: func(m *Member) runFunc { return m.revoker.Run }, sends: []Edge{
 			blocking("propose", "revocations, lease checkpoints"),
 		}},
-		{name: "archive", run: func(m *Member) runFunc { return m.recovery.RunArchive }, sends: []Edge{
+		{name: "archive", run: func(m *Member) runFunc { return m.workers.RunArchive }, sends: []Edge{
 			blocking("propose", "read barriers"),
 			blocking("apply", "requests to seal"),
 			blocking("backend", "requests to pin the database"),
@@ -175,11 +175,11 @@ func workerLoops() []loop {
 		{name: "fence-keeper", finding: condition.Fenced, run: func(m *Member) runFunc { return m.fence.Run }},
 		{
 			name: "value-guard", finding: condition.ChangedValue,
-			run: func(m *Member) runFunc { return m.recovery.RunIntegrity },
+			run: func(m *Member) runFunc { return m.workers.RunIntegrity },
 		},
 		{
 			name: "auto-defrag", finding: condition.Defrag,
-			run: func(m *Member) runFunc { return m.recovery.RunAutoDefrag },
+			run: func(m *Member) runFunc { return m.workers.RunAutoDefrag },
 			sends: []Edge{
 				blocking("propose", "read barriers, NOSPACE alarms"),
 				blocking("backend-defrag", "defragmentation requests"),
@@ -187,14 +187,14 @@ func workerLoops() []loop {
 		},
 		{
 			name: "auto-compact", finding: condition.EarlyCompaction,
-			run: func(m *Member) runFunc { return m.recovery.AutoCompact() },
+			run: func(m *Member) runFunc { return m.workers.AutoCompact() },
 			sends: []Edge{
 				blocking("propose", "compactions"),
 			},
 		},
 		{
 			name: "backups", finding: condition.Backup,
-			run: func(m *Member) runFunc { return m.recovery.Backups() },
+			run: func(m *Member) runFunc { return m.workers.Backups() },
 			sends: []Edge{
 				blocking("propose", "read barriers"),
 				blocking("apply", "requests to seal"),
@@ -203,7 +203,7 @@ func workerLoops() []loop {
 		},
 		{
 			name: "restore-checker", finding: condition.Unrestorable,
-			run: func(m *Member) runFunc { return m.recovery.RestoreCheck() },
+			run: func(m *Member) runFunc { return m.workers.RestoreCheck() },
 			sends: []Edge{
 				blocking("propose", "read barriers"),
 			},
@@ -241,7 +241,7 @@ func workerLoops() []loop {
 		},
 		{
 			name: "scrubber", finding: condition.Scrub,
-			run: func(m *Member) runFunc { return m.recovery.Scrubber.Run },
+			run: func(m *Member) runFunc { return m.workers.Scrubber.Run },
 			sends: []Edge{
 				blocking("propose", "no-ops of scrub rounds"),
 				latest("scrub-reader", "slices to check"),
@@ -249,7 +249,7 @@ func workerLoops() []loop {
 		},
 		{
 			name: "scrub-reader", finding: condition.Scrub,
-			run: func(m *Member) runFunc { return m.recovery.Scrubber.RunReader },
+			run: func(m *Member) runFunc { return m.workers.Scrubber.RunReader },
 			sends: []Edge{
 				blocking("scrubber", "digests"),
 			},
@@ -270,7 +270,7 @@ func workerLoops() []loop {
 		}, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
-		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.recovery.Roles.Run }, sends: []Edge{
+		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.workers.Roles.Run }, sends: []Edge{
 			blocking("replicate", "automatic membership changes"),
 		}},
 	}
@@ -286,11 +286,11 @@ func networkLoops() []loop {
 				blocking("replicate", "election ticks"),
 			},
 		},
-		{name: "status-poller", finding: stops, run: func(m *Member) runFunc { return m.recovery.Board.Run }},
+		{name: "status-poller", finding: stops, run: func(m *Member) runFunc { return m.workers.Board.Run }},
 		{name: "old-peer-watcher", finding: stops, run: oldPeerWatcher},
 		{
 			name: "repair-requester", finding: condition.Repairing,
-			run: func(m *Member) runFunc { return m.recovery.RunRepairRequester },
+			run: func(m *Member) runFunc { return m.workers.RunRepairRequester },
 		},
 		{name: "disk-watcher", finding: condition.Slow, run: func(m *Member) runFunc { return m.disk.Run }},
 		{name: "service-watcher", finding: condition.Stalled, run: func(m *Member) runFunc { return m.service.Run }},

@@ -1,4 +1,4 @@
-// Package peercall has the types and call patterns of requests to peers outside the raft protocol.
+// Package peercall calls several peers at once, or the leader, outside the Raft protocol.
 package peercall
 
 import (
@@ -7,31 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"sluice/internal/text"
 	"sluice/stages/apply/members"
 )
 
 // MinClusterVersion is the oldest cluster version that a member can join. A new cluster has this version until all
 // members have reported theirs.
 var MinClusterVersion = members.Version{Major: 3}
-
-// Hex formats a member or cluster ID as etcd does in logs and errors.
-func Hex(id uint64) string { return text.Hex(id) }
-
-// Member is an entry of a peer's member list.
-type Member struct {
-	ID         uint64   `json:"id"`
-	PeerURLs   []string `json:"peerURLs"`
-	IsLearner  bool     `json:"isLearner,omitempty"`
-	Name       string   `json:"name,omitempty"`
-	ClientURLs []string `json:"clientURLs,omitempty"`
-}
-
-// Hash is a peer's HashKV response. Revision is the peer's current revision.
-type Hash struct {
-	Revision, HashRevision, CompactRevision int64
-	Hash                                    uint32
-}
 
 // Others returns a copy of list without the member local.
 func Others(list []members.Member, local uint64) []members.Member {

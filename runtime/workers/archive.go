@@ -14,7 +14,7 @@ import (
 	"sluice/stages/apply/members"
 )
 
-func (w *Workers) openArchive(clusterID uint64) error {
+func (w *Set) openArchive(clusterID uint64) error {
 	options := w.cfg.Archive
 	if options.URL == "" {
 		return nil
@@ -34,7 +34,7 @@ func (w *Workers) openArchive(clusterID uint64) error {
 }
 
 // ArchiveFeed returns the function that apply must call once BuildArchive is called, or nil if the archive is off.
-func (w *Workers) ArchiveFeed() func(e *raftpb.Entry, revision int64, last bool) {
+func (w *Set) ArchiveFeed() func(e *raftpb.Entry, revision int64, last bool) {
 	if w.archiving == nil {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (w *Workers) ArchiveFeed() func(e *raftpb.Entry, revision int64, last bool)
 }
 
 // BuildArchive creates the archive stage of a member that starts from boot. It follows Build.
-func (w *Workers) BuildArchive(boot *bootstrap.Storage, leaseTTLMin int64) {
+func (w *Set) BuildArchive(boot *bootstrap.Storage, leaseTTLMin int64) {
 	metrics := archive.NewMetrics(w.cfg.Metrics.Registry())
 	if w.archiving == nil {
 		return
@@ -64,7 +64,7 @@ func (w *Workers) BuildArchive(boot *bootstrap.Storage, leaseTTLMin int64) {
 }
 
 // RunArchive runs the archive stage. It returns at once if the archive is off.
-func (w *Workers) RunArchive(ctx context.Context) error {
+func (w *Set) RunArchive(ctx context.Context) error {
 	if w.archive == nil {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (w *Workers) RunArchive(ctx context.Context) error {
 }
 
 // RequestArchiveBase asks the uploader for a new base, and returns an entry that this base will have.
-func (w *Workers) RequestArchiveBase(ctx context.Context) (index uint64, err error) {
+func (w *Set) RequestArchiveBase(ctx context.Context) (index uint64, err error) {
 	if w.archive == nil {
 		return 0, errors.New("this member has no --archive-url")
 	}
@@ -84,14 +84,14 @@ func (w *Workers) RequestArchiveBase(ctx context.Context) (index uint64, err err
 }
 
 // CloseArchive ends RunArchive after it has uploaded the last entries.
-func (w *Workers) CloseArchive() {
+func (w *Set) CloseArchive() {
 	if w.archive != nil {
 		w.archive.Close()
 	}
 }
 
 // Mailboxes returns the archive's mailbox, if there is one.
-func (w *Workers) Mailboxes() []mailbox.Metered {
+func (w *Set) Mailboxes() []mailbox.Metered {
 	if w.archive == nil {
 		return nil
 	}

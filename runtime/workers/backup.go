@@ -9,20 +9,21 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/datadir"
 	"sluice/runtime/offline/archive/store"
 	"sluice/runtime/settings"
 	"sluice/runtime/workers/backup"
 )
 
 // Backups builds the worker that takes periodic backups.
-func (w *Workers) Backups() func(context.Context) error {
+func (w *Set) Backups() func(context.Context) error {
 	c, s := &w.cfg, &w.stages
 	failures := backup.NewFailures(c.Metrics.Registry())
 	if c.BackupDir == "" {
 		return off
 	}
 	return backup.New(w.env, backup.Config{
-		Dir: c.BackupDir, Keep: c.BackupKeep, Ledger: filepath.Join(c.SnapDir, backup.LedgerName),
+		Dir: c.BackupDir, Keep: c.BackupKeep, Ledger: filepath.Join(c.SnapDir, datadir.Backups),
 		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
 		Board:    w.Board, Ready: s.Ready, Failures: failures,
 		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,

@@ -13,7 +13,7 @@ import (
 )
 
 // AutoCompact builds the worker that compacts when the quota is near.
-func (w *Workers) AutoCompact() func(context.Context) error {
+func (w *Set) AutoCompact() func(context.Context) error {
 	s := &w.stages
 	cfg := autocompact.Config{
 		Retention: w.cfg.CompactRetention, Store: s.Store, Size: s.Member.DBSize, Watched: w.watched, Compact: w.compact,
@@ -29,7 +29,7 @@ func (w *Workers) AutoCompact() func(context.Context) error {
 	return func(ctx context.Context) error { return autocompact.Run(ctx, w.env, cfg) }
 }
 
-func (w *Workers) watched() (oldest int64) {
+func (w *Set) watched() (oldest int64) {
 	for _, m := range w.cfg.Network.Members().List() {
 		if status, _ := w.Board.Peer(m.ID); status.Watched > 0 {
 			oldest = min(cmp.Or(oldest, status.Watched), status.Watched)
@@ -38,7 +38,7 @@ func (w *Workers) watched() (oldest int64) {
 	return oldest
 }
 
-func (w *Workers) compact(ctx context.Context, revision int64) error {
+func (w *Set) compact(ctx context.Context, revision int64) error {
 	request := &pb.CompactionRequest{Revision: revision, Physical: true}
 	result, err := w.stages.Propose(ctx, &pb.InternalRaftRequest{Compaction: request})
 	switch err = cmp.Or(err, result.Err); {

@@ -7,7 +7,7 @@ import (
 	"sluice/stages/apply/members"
 )
 
-func (w *Workers) buildAutoDefrag() {
+func (w *Set) buildAutoDefrag() {
 	metrics := autodefrag.NewMetrics(w.cfg.Metrics.Registry())
 	if !w.cfg.AutoDefrag && !w.cfg.CompactNearQuota {
 		return
@@ -27,7 +27,7 @@ func (w *Workers) buildAutoDefrag() {
 }
 
 // RunAutoDefrag defragments automatically. It returns at once if that is off.
-func (w *Workers) RunAutoDefrag(ctx context.Context) error {
+func (w *Set) RunAutoDefrag(ctx context.Context) error {
 	if w.defrag == nil {
 		return nil
 	}
@@ -35,7 +35,7 @@ func (w *Workers) RunAutoDefrag(ctx context.Context) error {
 }
 
 // CheckCopy bounds the copies of the database, as a backend.Volume. It is stricter during an automatic defragmentation.
-func (w *Workers) CheckCopy(bytes int64) error {
+func (w *Set) CheckCopy(bytes int64) error {
 	if err := w.cfg.Space.CheckCopy(bytes); err != nil || w.defrag == nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (w *Workers) CheckCopy(bytes int64) error {
 }
 
 // The backend finds CheckReserve by a type assertion. With a changed signature, its copies could use the reserve.
-var _ interface{ CheckReserve(bytes int64) error } = (*Workers)(nil)
+var _ interface{ CheckReserve(bytes int64) error } = (*Set)(nil)
 
 // CheckReserve bounds the backend's copies of snapshot streams, which must not stop writes.
-func (w *Workers) CheckReserve(bytes int64) error { return w.cfg.Space.CheckSpill(bytes) }
+func (w *Set) CheckReserve(bytes int64) error { return w.cfg.Space.CheckSpill(bytes) }

@@ -10,7 +10,7 @@ import (
 )
 
 // openFence restores the fence from its marker.
-func (w *Workers) openFence(clusterID uint64, existing bool) (err error) {
+func (w *Set) openFence(clusterID uint64, existing bool) (err error) {
 	w.Fence, err = fence.Open(w.env, fence.Config{
 		SnapDir: w.cfg.SnapDir, ClusterID: clusterID, Existing: existing, Peers: w.fencePeers,
 		Publish: func(fenced bool) { w.Board.Update(func(s *announce.Status) { s.Fenced = fenced }) },
@@ -25,7 +25,7 @@ func (w *Workers) openFence(clusterID uint64, existing bool) (err error) {
 	return nil
 }
 
-func (w *Workers) fencePeers() (peers []fence.Peer) {
+func (w *Set) fencePeers() (peers []fence.Peer) {
 	table := w.cfg.Network.Members()
 	if table == nil { // apply is not built yet
 		return nil
@@ -38,7 +38,7 @@ func (w *Workers) fencePeers() (peers []fence.Peer) {
 
 // LeaderTerm returns the term that this member leads, or 0. It hides the leadership of a fenced member from the
 // workers that act on local state.
-func (w *Workers) LeaderTerm() uint64 {
+func (w *Set) LeaderTerm() uint64 {
 	if w.Fence.Fenced() {
 		return 0
 	}
@@ -47,7 +47,7 @@ func (w *Workers) LeaderTerm() uint64 {
 
 // RaiseCorrupt proposes the CORRUPT alarm for the member id. It drops the verdict of a hash check that began before
 // this member was fenced, because the alarm would stop the whole cluster.
-func (w *Workers) RaiseCorrupt(ctx context.Context, id uint64) error {
+func (w *Set) RaiseCorrupt(ctx context.Context, id uint64) error {
 	if err := w.Fence.Err(); err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (w *Workers) RaiseCorrupt(ctx context.Context, id uint64) error {
 }
 
 // PeerFenced reports whether the member id has announced that it is fenced.
-func (w *Workers) PeerFenced(id uint64) bool {
+func (w *Set) PeerFenced(id uint64) bool {
 	status, _ := w.Board.Peer(id)
 	return status.Fenced
 }

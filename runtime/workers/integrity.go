@@ -10,7 +10,7 @@ import (
 	"sluice/runtime/workers/integrity"
 )
 
-func (w *Workers) openIntegrity() {
+func (w *Set) openIntegrity() {
 	w.Integrity = integrity.Open(w.env, integrity.Config{
 		SnapDir: w.cfg.SnapDir, Fence: w.Fence, Voters: w.otherVoters,
 		Announce:   func(count int) { w.Board.Update(func(s *announce.Status) { s.ChangedValues = count }) },
@@ -18,7 +18,7 @@ func (w *Workers) openIntegrity() {
 	})
 }
 
-func (w *Workers) otherVoters() (others []integrity.Peer, ok bool) {
+func (w *Set) otherVoters() (others []integrity.Peer, ok bool) {
 	table := w.cfg.Network.Members()
 	if table == nil || w.stages.Raft == nil { // the stages are not built yet
 		return nil, false
@@ -37,7 +37,7 @@ func (w *Workers) otherVoters() (others []integrity.Peer, ok bool) {
 }
 
 // RunIntegrity follows the changed values until the member stops.
-func (w *Workers) RunIntegrity(ctx context.Context) error {
+func (w *Set) RunIntegrity(ctx context.Context) error {
 	return w.Integrity.Run(ctx, func(v changed.Value) error {
 		view := w.stages.Store.View()
 		defer view.Release()

@@ -7,7 +7,7 @@ import (
 	"sluice/stages/apply"
 )
 
-func (w *Workers) buildRepairs() {
+func (w *Set) buildRepairs() {
 	c, s := &w.cfg, &w.stages
 	w.arbiter = repair.NewArbiter(w.env, c.Network, w.Board, func() bool { return s.Raft.LeaderTerm() != 0 })
 	w.donor = repair.NewDonor(w.env, repair.DonorConfig{
@@ -29,7 +29,7 @@ func (w *Workers) buildRepairs() {
 }
 
 // commitNoop commits an entry without effect and waits until it is applied.
-func (w *Workers) commitNoop(ctx context.Context) error {
+func (w *Set) commitNoop(ctx context.Context) error {
 	result, err := w.stages.Propose(ctx, apply.Mark(0))
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func (w *Workers) commitNoop(ctx context.Context) error {
 }
 
 // RunRepairRequester returns repair.ErrRestart once the member should restart for a repair.
-func (w *Workers) RunRepairRequester(ctx context.Context) error {
+func (w *Set) RunRepairRequester(ctx context.Context) error {
 	if w.requester == nil {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (w *Workers) RunRepairRequester(ctx context.Context) error {
 }
 
 // Opened records the outcome of the repair that preceded this start. Call it before RunRepairRequester.
-func (w *Workers) Opened(outcome repair.Outcome) {
+func (w *Set) Opened(outcome repair.Outcome) {
 	switch {
 	case outcome == repair.Repaired:
 		w.cfg.Metrics.Own.Repairs.Inc()
@@ -56,7 +56,7 @@ func (w *Workers) Opened(outcome repair.Outcome) {
 }
 
 // RepairAfter requests a repair if a new database cures the failure that has stopped the member.
-func (w *Workers) RepairAfter(failure error) error {
+func (w *Set) RepairAfter(failure error) error {
 	if w.requester == nil || !repair.Repairable(failure) {
 		return failure
 	}

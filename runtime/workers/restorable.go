@@ -12,7 +12,7 @@ import (
 
 // RestoreCheck builds the worker that reports whether the cluster would return from a total loss. Without
 // --initial-restore, clusters may share an archive, so the member only compares its settings with its peers'.
-func (w *Workers) RestoreCheck() func(context.Context) error {
+func (w *Set) RestoreCheck() func(context.Context) error {
 	places := restorable.Places{Archive: w.cfg.Archive.Location, BackupDir: w.cfg.BackupDir}
 	founding := join.Founding(w.cfg.Auto, places)
 	w.Board.Update(func(s *announce.Status) { s.Founding = &founding })
@@ -39,7 +39,7 @@ func (w *Workers) RestoreCheck() func(context.Context) error {
 	return check.Run
 }
 
-func (w *Workers) announcedMembers() (all []restorable.Member) {
+func (w *Set) announcedMembers() (all []restorable.Member) {
 	for _, m := range w.stages.Store.Tables().Members.List() {
 		status, _ := w.Board.Peer(m.ID)
 		all = append(all, restorable.Member{Member: m, Status: status})

@@ -9,7 +9,7 @@ import (
 	"sluice/stages/apply/members"
 )
 
-func (w *Workers) buildRoles() {
+func (w *Set) buildRoles() {
 	c := &w.cfg
 	w.Board.Update(func(s *announce.Status) { s.LearnersMax, s.ChecksChanges = c.LearnersMax, true })
 	cfg := roles.Config{
@@ -44,7 +44,7 @@ func (w *Workers) buildRoles() {
 }
 
 // buildHost makes the member respond to members without data.
-func (w *Workers) buildHost() {
+func (w *Set) buildHost() {
 	c, store := &w.cfg, w.stages.Store
 	w.Board.Update(func(s *announce.Status) {
 		s.Auto, s.ClientCertificates, s.PromotesStandbys = true, c.Auto.ClientCertificates, c.ReplaceDeadAfter > 0
@@ -66,12 +66,12 @@ func (w *Workers) buildHost() {
 }
 
 // PeerChecksChanges reports whether the member id has announced that it checks forwarded membership changes.
-func (w *Workers) PeerChecksChanges(id uint64) bool {
+func (w *Set) PeerChecksChanges(id uint64) bool {
 	status, _ := w.Board.Peer(id)
 	return status.ChecksChanges
 }
 
 // CheckLearnerLimit returns members.ErrTooManyLearners if some member would refuse to add added to table.
-func (w *Workers) CheckLearnerLimit(table *members.Table, added members.Member) error {
+func (w *Set) CheckLearnerLimit(table *members.Table, added members.Member) error {
 	return w.Roles.CheckLimit(table, added)
 }

@@ -8,7 +8,7 @@ import (
 	"sluice/stages/apply"
 )
 
-func (w *Workers) buildScrubber() {
+func (w *Set) buildScrubber() {
 	cfg := w.ScrubConfig()
 	cfg.Marker = w.Fence.Marker
 	cfg.BeforeLift = func() error {
@@ -25,7 +25,7 @@ func (w *Workers) buildScrubber() {
 }
 
 // ScrubConfig returns the scrubber's configuration. The simulator builds its own scrubber from it.
-func (w *Workers) ScrubConfig() scrub.Config {
+func (w *Set) ScrubConfig() scrub.Config {
 	counters := w.cfg.Metrics.Own.Scrub
 	return scrub.Config{
 		Limits: scrub.Limits{

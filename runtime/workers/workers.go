@@ -1,6 +1,6 @@
-// Package workers builds and runs a member's recovery workers: the status board, the fence, the scrubber, the three
-// parts of repair, the roles controller, backups, the archive, and automatic compaction and defragmentation. Their
-// rules are in their own packages.
+// Package workers builds and runs the workers that share a member's status board: the fence, the scrubber, the three
+// parts of repair, the roles controller, backups, the archive, and automatic compaction and defragmentation. Every
+// worker has its rules in a package below this one.
 //
 // Workers are set up in the order in which a member comes to exist. New needs only the configuration. Open needs the
 // member's identity and provides the board and the fence, which the stages use. Build follows the stages and precedes
@@ -124,8 +124,8 @@ type Stages struct {
 	ClearAlarms func() error
 }
 
-// Workers are the recovery workers of one member. After Build, they are safe for concurrent use.
-type Workers struct {
+// Set holds the workers of one member. After Build, it is safe for concurrent use.
+type Set struct {
 	cfg Config
 
 	// Set by Open.
@@ -151,10 +151,10 @@ type Workers struct {
 }
 
 // New returns workers of which only CheckCopy may be used before Open.
-func New(cfg Config) *Workers { return &Workers{cfg: cfg} }
+func New(cfg Config) *Set { return &Set{cfg: cfg} }
 
 // Open creates the board and restores the fence. existing says that the log existed before this start.
-func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
+func (w *Set) Open(env worker.Env, clusterID uint64, existing bool) error {
 	w.env, w.clusterID = env, clusterID
 	w.Board = announce.New(env, announce.Config{
 		Network: w.cfg.Network, Role: w.cfg.Role(), Space: w.cfg.SpaceStatus,
@@ -173,7 +173,7 @@ func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
 }
 
 // Build creates the remaining workers.
-func (w *Workers) Build(stages Stages) {
+func (w *Set) Build(stages Stages) {
 	w.stages = stages
 	w.Integrity.FenceUnidentified() // before the scrubber, which then requests a pass
 	w.buildRoles()
@@ -186,7 +186,7 @@ func (w *Workers) Build(stages Stages) {
 func off(context.Context) error { return nil }
 
 // Calls returns the peer calls that the workers serve, by name.
-func (w *Workers) Calls() map[string]func(request []byte) ([]byte, error) {
+func (w *Set) Calls() map[string]func(request []byte) ([]byte, error) {
 	return map[string]func([]byte) ([]byte, error){
 		announce.Call:     w.Board.Serve,
 		scrub.Call:        w.Scrubber.Serve,
@@ -196,11 +196,11 @@ func (w *Workers) Calls() map[string]func(request []byte) ([]byte, error) {
 }
 
 // Streams is like Calls, for the calls whose responses have no size limit.
-func (w *Workers) Streams() map[string]func(ctx context.Context, request []byte, response io.Writer) error {
+func (w *Set) Streams() map[string]func(ctx context.Context, request []byte, response io.Writer) error {
 	return map[string]func(context.Context, []byte, io.Writer) error{repair.StreamCopy: w.donor.ServeCopy}
 }
 
-func (w *Workers) connected(id uint64) bool { return !w.cfg.Network.ActiveSince(id).IsZero() }
+func (w *Set) connected(id uint64) bool { return !w.cfg.Network.ActiveSince(id).IsZero() }
 
 // barrier returns once the member has applied everything that was committed before the call.
-func (w *Workers) barrier(ctx context.Context) error { return w.stages.Member.Barrier(ctx, nil) }
+func (w *Set) barrier(ctx context.Context) error { return w.stages.Member.Barrier(ctx, nil) }

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/datadir"
 	"sluice/runtime/settings"
 	"sluice/server/internal/adminsocket"
 )
@@ -129,7 +130,7 @@ func TestBadBodies(t *testing.T) {
 // A socket that a dead process left is replaced; a file that is none stays.
 func TestListen(t *testing.T) {
 	dir := t.TempDir()
-	path := filepath.Join(dir, SocketName)
+	path := filepath.Join(dir, datadir.AdminLink)
 	left, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +151,7 @@ func TestListen(t *testing.T) {
 	go server.Serve(l)
 	defer server.Close()
 	client := &http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return Dial(ctx, dir) },
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return adminsocket.Dial(ctx, dir) },
 	}}
 	resp, err := client.Get("http://x/")
 	if err != nil {
@@ -159,13 +160,13 @@ func TestListen(t *testing.T) {
 	resp.Body.Close()
 
 	other := t.TempDir()
-	if err := os.WriteFile(filepath.Join(other, SocketName), []byte("mine"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(other, datadir.AdminLink), []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := (adminsocket.Options{DataDir: other}).Listen(t.Context()); err == nil || !strings.Contains(err.Error(), "not a socket") {
 		t.Errorf("in place of a file: %v", err)
 	}
-	if text, err := os.ReadFile(filepath.Join(other, SocketName)); err != nil || string(text) != "mine" {
+	if text, err := os.ReadFile(filepath.Join(other, datadir.AdminLink)); err != nil || string(text) != "mine" {
 		t.Errorf("the file is %q, %v", text, err)
 	}
 	if _, err := (adminsocket.Options{DataDir: filepath.Join(dir, strings.Repeat("x", 108))}).Listen(t.Context()); err == nil ||

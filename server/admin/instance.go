@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"sluice/internal/datadir"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminsocket"
 )
@@ -34,7 +35,7 @@ func FindSocket(instance string) (path string, found bool) {
 	for _, parent := range adminsocket.RuntimeParents() {
 		entries, _ := os.ReadDir(parent) // an unreadable directory has no usable socket
 		for _, e := range entries {
-			path := filepath.Join(parent, e.Name(), SocketName)
+			path := filepath.Join(parent, e.Name(), datadir.AdminLink)
 			if pathHash(path) == hash && adminsocket.IsOwn(path) {
 				return path, true
 			}

@@ -5,18 +5,8 @@ import (
 	"net"
 	"strings"
 
-	"sluice/server/internal/adminsocket"
 	"sluice/server/internal/audit"
 )
-
-// SocketName is the name of the link to the socket in the data directory.
-const SocketName = adminsocket.Name
-
-// Dial connects to the socket of a data directory, whose path may be longer than a socket address. See SetDataDir for
-// copied directories.
-func Dial(ctx context.Context, dataDir string) (net.Conn, error) {
-	return adminsocket.Dial(ctx, dataDir)
-}
 
 type callerKey struct{}
 

@@ -9,6 +9,8 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime"
+	"sluice/runtime/start/retired"
+	"sluice/runtime/workers/leadership"
 	"sluice/server/config"
 	"sluice/server/discovery"
 	"sluice/server/internal/daemon"
@@ -64,8 +66,8 @@ func logFailure(log *zap.Logger, err error) int {
 	var stage *runtime.StageError
 	var listener *daemon.ListenerError
 	switch {
-	case errors.Is(err, runtime.ErrRemoved) && !errors.Is(err, runtime.ErrSuperseded):
-		log.Warn("server error", zap.Error(runtime.ErrRemoved))
+	case errors.Is(err, leadership.ErrRemoved) && !errors.Is(err, retired.ErrSuperseded):
+		log.Warn("server error", zap.Error(leadership.ErrRemoved))
 		log.Warn("data-dir used by this member must be removed")
 		return 1
 	case errors.As(err, &listener):

@@ -13,7 +13,9 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/durable/smallfile"
-	"sluice/runtime"
+	"sluice/runtime/start/retired"
+	"sluice/runtime/workers/leadership"
+	"sluice/runtime/workers/repair"
 	"sluice/server/config"
 	"sluice/server/internal/daemon"
 	"sluice/server/internal/serving"
@@ -133,11 +135,11 @@ func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) 
 // stopEnded cleans up after a member that stopped by itself. Its removal by an operator is not a failure.
 func stopEnded(d *daemon.Daemon, log *zap.Logger) int {
 	err := d.Stop(failedGrace)
-	if errors.Is(err, runtime.ErrRemoved) && !errors.Is(err, runtime.ErrSuperseded) {
-		log.Warn("server error", zap.Error(runtime.ErrRemoved))
+	if errors.Is(err, leadership.ErrRemoved) && !errors.Is(err, retired.ErrSuperseded) {
+		log.Warn("server error", zap.Error(leadership.ErrRemoved))
 		return 0
 	}
-	if errors.Is(err, runtime.ErrRestart) {
+	if errors.Is(err, repair.ErrRestart) {
 		log.Warn("restarting to repair the database or to join again", zap.Error(err))
 		return codeRestart
 	}

@@ -15,8 +15,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"sluice/internal/datadir"
 	"sluice/runtime/settings"
-	"sluice/server/admin"
 	"sluice/tests/testkit/longtest"
 )
 
@@ -97,7 +97,7 @@ func TestTune(t *testing.T) {
 		t.Errorf("help: exit code %d, %q", code, stdout)
 	}
 	p.stop(syscall.SIGTERM)
-	if _, err := os.Lstat(filepath.Join(p.dir, "data", admin.SocketName)); !os.IsNotExist(err) {
+	if _, err := os.Lstat(filepath.Join(p.dir, "data", datadir.AdminLink)); !os.IsNotExist(err) {
 		t.Errorf("the socket is left behind: %v", err)
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"sync"
 	"syscall"
 
-	"sluice/runtime"
+	"sluice/runtime/workers/leadership"
+	"sluice/runtime/workers/repair"
 	"sluice/server/config"
 	"sluice/server/internal/daemon"
 )
@@ -20,11 +21,11 @@ var (
 	// ErrClosed is returned by WaitReady for a member that was closed.
 	ErrClosed = errors.New("member is closed")
 	// ErrRemoved means that the member stopped because it was removed from its cluster.
-	ErrRemoved = runtime.ErrRemoved
+	ErrRemoved = leadership.ErrRemoved
 	// ErrRestart means that a member with --auto-repair stopped to repair its database. Start it again with
 	// [Member.Config]; Start then returns once the repair is done or given up. With --initial-cluster-state=auto, it
 	// also follows if the founding member loses its disk before it has passed on the first state.
-	ErrRestart = runtime.ErrRestart
+	ErrRestart = repair.ErrRestart
 	// ErrDataDirInUse means that another member has the data directory open.
 	ErrDataDirInUse = errors.New("data directory is in use by another member")
 )

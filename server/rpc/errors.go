@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/changed"
-	"sluice/runtime"
 	"sluice/runtime/reconfig"
+	"sluice/runtime/workers/space"
 	"sluice/server/internal/serving"
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"
@@ -61,7 +61,7 @@ func errorTable() []errorRow {
 		{propose.ErrRequestTooLarge, rpctypes.ErrGRPCRequestTooLarge},
 
 		{apply.ErrNoSpace, rpctypes.ErrGRPCNoSpace},
-		{runtime.ErrOutOfSpace, serving.OutOfSpace.Refusal(serving.Write)},
+		{space.ErrOutOfSpace, serving.OutOfSpace.Refusal(serving.Write)},
 		{apply.ErrCorrupt, rpctypes.ErrGRPCCorrupt},
 		{backend.ErrDamaged, errDamaged},
 

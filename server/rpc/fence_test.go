@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"sluice/runtime"
+	"sluice/runtime/workers/fence"
 	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
@@ -64,7 +64,7 @@ func (f *testFence) setFence(err error) {
 	f.err, f.changed = err, nil
 }
 
-func (f *testFence) raiseFence() { f.setFence(runtime.ErrFenced) }
+func (f *testFence) raiseFence() { f.setFence(fence.ErrFenced) }
 
 func onBothTransports(t *testing.T, test func(*testing.T, *testServer)) {
 	for _, kind := range []Transport{TransportNative, TransportGRPC} {
@@ -158,7 +158,7 @@ func TestFencedMemberServesOnlyDiagnostics(t *testing.T) {
 			t.Errorf("%d of %d methods exist, %d proposals", len(s.methods), len(responses), proposed)
 		}
 		st := noError(pb.NewMaintenanceClient(conn).Status(within(t), &pb.StatusRequest{}))(t)
-		if !slices.Contains(st.Errors, runtime.ErrFenced.Error()) {
+		if !slices.Contains(st.Errors, fence.ErrFenced.Error()) {
 			t.Errorf("Status reports %q", st.Errors)
 		}
 		gateway := noError(s.DialLocal())(t)

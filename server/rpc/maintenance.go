@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"sluice/runtime"
+	"sluice/runtime/workers/leadership"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/serving"
 	"sluice/server/rpc/internal/snapshotlog"
@@ -215,7 +215,7 @@ func (s *maintenanceServer) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequ
 		return &pb.MoveLeaderResponse{}, nil
 	}
 	err := s.m.MoveLeader(ctx, r.TargetID)
-	if errors.Is(err, runtime.ErrBadTransferee) {
+	if errors.Is(err, leadership.ErrBadTransferee) {
 		return nil, rpctypes.ErrGRPCBadLeaderTransferee
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/runtime"
+	"sluice/runtime/workers/space"
 	"sluice/server/internal/transport"
 	"sluice/tests/testkit/wait"
 )
@@ -39,7 +39,7 @@ func (s *testSpace) KeepingUp() context.Context {
 
 func (s *testSpace) fillVolume() {
 	s.KeepingUp()
-	s.end(runtime.ErrOutOfSpace)
+	s.end(space.ErrOutOfSpace)
 }
 
 // impairedServer returns a server that cannot serve for the named cause.

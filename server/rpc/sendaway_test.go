@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"sluice/runtime"
+	"sluice/runtime/workers/space"
 	"sluice/tests/testkit/wait"
 )
 
@@ -40,7 +40,7 @@ func TestGoClientWithOneAddressLeavesAMemberThatCannotServe(t *testing.T) {
 		t.Run(cause, func(t *testing.T) {
 			t.Parallel()
 			impaired, healthy := impairedServer(t, cause, true), newServer(t)
-			impaired.m.refuse.Store(&runtime.ErrOutOfSpace)
+			impaired.m.refuse.Store(&space.ErrOutOfSpace)
 			c, _ := behindOneAddress(t, impaired, healthy)
 			before := healthy.m.proposed.Load()
 			noError(c.Put(wait.Context(t), "k", "v"))(t)

@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit/need"
 	"sluice/tracing/metrics"
@@ -77,7 +78,7 @@ func TestMemberNamesStayText(t *testing.T) {
 		Members:  func() []statuspage.Known { return []statuspage.Known{{ID: 2, Name: name, ClientURL: name}} },
 		Standing: func() (leader, term uint64) { return 2, 3 },
 		State: func(int, int) statuspage.State {
-			return statuspage.State{AlarmMembers: []statuspage.Alarm{{Type: "NOSPACE", Member: "2"}}}
+			return statuspage.State{AlarmMembers: []findings.Alarm{{Type: "NOSPACE", Member: "2"}}}
 		},
 	})
 	front := httptest.NewServer(p.Handler())

@@ -11,7 +11,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"sluice/bench/process"
-	"sluice/runtime"
+	"sluice/runtime/offline/doctor"
 )
 
 // diagnosis is what sluice doctor says before a start. Every start in this package is compared with one.
@@ -30,7 +30,11 @@ func diagnose(t *testing.T, d *process.Daemon) (result diagnosis) {
 		}
 	}
 	result.moot = slices.Contains(d.Extra, "--auto-repair")
-	result.report, result.sound, result.err = runtime.Diagnose(t.Context(), d.Dir, walDir)
+	report, err := doctor.Examine(t.Context(), d.Dir, walDir)
+	result.err = err
+	if err == nil {
+		result.report, result.sound = report.String(), report.Sound()
+	}
 	return result
 }
 

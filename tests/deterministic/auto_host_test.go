@@ -13,6 +13,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime"
+	"sluice/runtime/start/join"
+	"sluice/runtime/workers/leadership"
+	"sluice/runtime/workers/repair"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/replicate/peer"
@@ -102,7 +105,7 @@ func (h *host) start() {
 			s.count(h.name, "crashes in its boot")
 			v.logUnknown = !v.hasData()
 			v.crash()
-		case errors.Is(err, runtime.ErrRemoved):
+		case errors.Is(err, leadership.ErrRemoved):
 			v.rejected = true
 			v.crash()
 		case err != nil:
@@ -126,7 +129,7 @@ func (d *daemon) config() runtime.Config {
 	c := d.world.base
 	c.Name, c.DataDir, c.Disk, c.AdvertisePeerURLs = d.name, d.host.volume.dir, d.disk, peerURLs(d.name)
 	c.InitialCluster, c.InitialClusterToken = strings.Join(list, ","), d.flags.token
-	c.Auto, c.Neighbours = &runtime.AutoOptions{Transport: d}, directory{}
+	c.Auto, c.Neighbours = &join.Options{Transport: d}, directory{}
 	c.Audit = func(action string, _ uint64) {
 		if action == "found_cluster" {
 			d.checkFounding()
@@ -232,7 +235,7 @@ func (d *daemon) checkCatchUp() {
 		return
 	}
 	d.spawn(d.stepped.CheckCatchUp, func(err error) {
-		if errors.Is(err, runtime.ErrRestart) {
+		if errors.Is(err, repair.ErrRestart) {
 			d.world.count(d.name, "restarts for lack of data")
 			d.crash()
 		}

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime"
+	"sluice/runtime/start/join"
 	"sluice/stages/replicate/peer"
 )
 
@@ -78,17 +79,17 @@ func (d *daemon) Pause(ctx context.Context, period time.Duration) error {
 }
 
 // Exchange gives each request and each reply its own delay. A request can arrive after its timeout.
-func (d *daemon) Exchange(_ context.Context, urls []string, request []byte) []runtime.AutoReply {
+func (d *daemon) Exchange(_ context.Context, urls []string, request []byte) []join.Reply {
 	s, c := d.world, d.world.current
 	var applicant struct{ ID uint64 }
 	if json.Unmarshal(request, &applicant) == nil {
 		d.host.volume.appliesAs, d.obstacle = applicant.ID, d.findObstacle()
 	}
-	replies, pending := slices.Repeat([]runtime.AutoReply{{Err: errNoResponse}}, len(urls)), len(urls)
+	replies, pending := slices.Repeat([]join.Reply{{Err: errNoResponse}}, len(urls)), len(urls)
 	for i, url := range urls {
 		to := s.hostAt(url)
 		s.carry(d.host, to, func() {
-			reply := runtime.AutoReply{Err: errNoResponse}
+			reply := join.Reply{Err: errNoResponse}
 			if to.daemon.up() && !to.daemon.paused() {
 				reply.Body, reply.Err = to.daemon.handle(request)
 			}

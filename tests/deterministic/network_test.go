@@ -11,6 +11,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime"
 	"sluice/stages/replicate/peer"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/wire"
 )
 
@@ -172,12 +173,12 @@ func (p *process) notify(in peer.Input) {
 // directory serves the peer requests that a member makes at its first start.
 type directory struct {
 	runtime.Neighbours
-	members []runtime.NeighbourMember
+	members []ask.Member
 	cluster uint64
 }
 
-func (d directory) Cluster(context.Context, []string) (uint64, []runtime.NeighbourMember, error) {
-	return d.cluster, append([]runtime.NeighbourMember(nil), d.members...), nil
+func (d directory) Cluster(context.Context, []string) (uint64, []ask.Member, error) {
+	return d.cluster, append([]ask.Member(nil), d.members...), nil
 }
 
 func (directory) Version(context.Context, []string) (server, cluster string, err error) {

@@ -12,6 +12,7 @@ import (
 	"sluice/runtime"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal/fault"
+	"sluice/stages/replicate/peer/ask"
 )
 
 const (
@@ -190,7 +191,7 @@ func (s *simulation) config(p *process) runtime.Config {
 	for _, id := range ids {
 		name := s.member(id).name
 		initial = append(initial, name+"="+peerURLs(name)[0])
-		peers.members = append(peers.members, runtime.NeighbourMember{ID: id, PeerURLs: peerURLs(name)})
+		peers.members = append(peers.members, ask.Member{ID: id, PeerURLs: peerURLs(name)})
 	}
 	c := s.base
 	c.Name, c.DataDir, c.Disk, c.AdvertisePeerURLs = p.name, filepath.Join(s.dir, p.name), p.disk, peerURLs(p.name)

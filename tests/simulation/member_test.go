@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"sluice/runtime"
+	"sluice/runtime/workers/leadership"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
 	"sluice/tests/testkit/simnet"
@@ -181,7 +182,7 @@ func (c *cluster) stop(m *member) {
 	cancel()
 	<-p.served
 	ctx, cancel = context.WithTimeout(context.Background(), 20*time.Second)
-	if err := p.Stop(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, runtime.ErrRemoved) {
+	if err := p.Stop(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, leadership.ErrRemoved) {
 		c.fail("stop %s: %w", m.name, err)
 	}
 	cancel()

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"sluice/runtime"
 	"sluice/stages/propose"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // neighbours answers what members ask each other beside raft, as the peer URLs' HTTP handlers do.
@@ -55,16 +55,16 @@ func (n neighbours) Version(_ context.Context, urls []string) (server, cluster s
 	return "3.7.3", cluster, nil
 }
 
-func (n neighbours) Cluster(_ context.Context, urls []string) (uint64, []runtime.NeighbourMember, error) {
+func (n neighbours) Cluster(_ context.Context, urls []string) (uint64, []ask.Member, error) {
 	p, err := n.at(urls)
 	if err != nil {
 		return 0, nil, err
 	}
 	view := p.View()
 	defer view.Release()
-	var list []runtime.NeighbourMember
+	var list []ask.Member
 	for _, x := range view.Members.List() {
-		list = append(list, runtime.NeighbourMember(x))
+		list = append(list, ask.Member(x))
 	}
 	return p.ClusterID(), list, nil
 }
@@ -87,17 +87,17 @@ func (n neighbours) TimeToLive(ctx context.Context, urls []string, id int64) (gr
 	return p.TimeToLive(ctx, id)
 }
 
-func (n neighbours) Promote(context.Context, []string, uint64, string) ([]runtime.NeighbourMember, error) {
+func (n neighbours) Promote(context.Context, []string, uint64, string) ([]ask.Member, error) {
 	return nil, errRefused // clients try every member, the leader among them
 }
 
-func (n neighbours) HashKV(_ context.Context, urls []string, rev int64) (runtime.NeighbourHash, error) {
+func (n neighbours) HashKV(_ context.Context, urls []string, rev int64) (ask.Hash, error) {
 	p, err := n.at(urls)
 	if err != nil {
-		return runtime.NeighbourHash{}, err
+		return ask.Hash{}, err
 	}
 	view := p.View()
 	defer view.Release()
 	hash, compact, at, err := view.KV.HashKV(rev)
-	return runtime.NeighbourHash{Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash}, err
+	return ask.Hash{Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash}, err
 }

@@ -26,10 +26,9 @@ import (
 // Errors that callers tell apart with errors.Is. Only ErrDamaged means damage. A missing or unreadable file gives the
 // error of the operating system.
 var (
-	ErrDamaged      = errors.New("file is damaged")
-	ErrLocked       = errors.New("in use by a running member")
-	ErrNewerVersion = backend.ErrNewerVersion
-	ErrNoTrailer    = errors.New("the file does not end with a SHA-256 checksum")
+	ErrDamaged   = errors.New("file is damaged")
+	ErrLocked    = errors.New("in use by a running member")
+	ErrNoTrailer = errors.New("the file does not end with a SHA-256 checksum")
 )
 
 // DamageError names a damaged file and the first damage found in it.
@@ -106,7 +105,7 @@ func check(ctx context.Context, path string, o Options) (facts Facts, err error)
 		return err
 	})
 	switch {
-	case errors.Is(err, ErrNewerVersion):
+	case errors.Is(err, backend.ErrNewerVersion):
 		return facts, fmt.Errorf("storage %w: a newer release wrote the file", err)
 	case err != nil:
 		return facts, err

@@ -133,7 +133,7 @@ func TestCheckTellsDamageFromOtherFailures(t *testing.T) {
 		"empty":                      {writeFile(t, nil), IgnoreTrailer, ErrDamaged},
 		"bad member":                 {writeFile(t, replace(sound, `"id":7`, `"id":9`)), IgnoreTrailer, ErrDamaged},
 		"bad record":                 {writeFile(t, badRecord), IgnoreTrailer, ErrDamaged},
-		"newer version":              {writeFile(t, database(t, "3.8.0", 1)), IgnoreTrailer, ErrNewerVersion},
+		"newer version":              {writeFile(t, database(t, "3.8.0", 1)), IgnoreTrailer, backend.ErrNewerVersion},
 		"missing":                    {filepath.Join(t.TempDir(), "db"), IgnoreTrailer, fs.ErrNotExist},
 		"locked":                     {locked, IgnoreTrailer, ErrLocked},
 	} {
@@ -189,7 +189,7 @@ func FuzzCheck(f *testing.F) {
 		_, err = file.Write(content)
 		must(t, errors.Join(err, file.Close()))
 		_, err = Check(t.Context(), path, Options{})
-		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewerVersion) {
+		if errors.Is(err, ErrDamaged) || errors.Is(err, backend.ErrNewerVersion) {
 			return
 		}
 		must(t, err)

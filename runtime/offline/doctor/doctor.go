@@ -30,16 +30,25 @@ import (
 // examiner collects evidence from the disk.
 type examiner struct{ evidence }
 
-// Examine diagnoses the directory that c describes. It uses only the paths in c. An error means that there is no
-// diagnosis: the member is running, a file is not accessible, a newer release wrote it, or there is no member.
-func Examine(ctx context.Context, c bootstrap.Config) (Report, error) {
+// Examine diagnoses the directories of a stopped member without changing them. walDir is empty for the default
+// location. An error means that there is no diagnosis: the member is running, a file is not accessible, a newer release
+// wrote it, or there is no member.
+func Examine(ctx context.Context, dataDir, walDir string) (Report, error) {
+	// Absolute paths make the printed commands work from any directory.
+	dataDir, err := filepath.Abs(dataDir)
+	if err == nil && walDir != "" {
+		walDir, err = filepath.Abs(walDir)
+	}
+	if err != nil {
+		return Report{}, err
+	}
+	c := bootstrap.Layout(dataDir, walDir)
 	e := examiner{evidence{paths: pathsOf(c)}}
 	e.restoring = restore.CheckFinished(c.DataDir)
 	if e.restoring != nil {
 		return diagnose(e.evidence), nil
 	}
 	snaps := snap.Open(snap.Config{Path: c.SnapDir})
-	var err error
 	if e.db, err = checkDatabase(ctx, c.Backend.Path); err == nil {
 		e.log, err = dbcheck.CheckLog(c.WAL.Dir, snaps.NewestName())
 	}

@@ -9,9 +9,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // peerTimeout bounds one round of requests, and so the delay that an unreachable founding member adds to a start.
@@ -26,7 +28,7 @@ type GuardConfig struct {
 	Members   func() []members.Member
 	Empty     func() bool // the store has never held a key
 	// Cluster requests a peer's cluster ID and member list.
-	Cluster func(ctx context.Context, urls []string) (uint64, []peercall.Member, error)
+	Cluster func(ctx context.Context, urls []string) (uint64, []ask.Member, error)
 }
 
 // Guard stops a member that has missed its cluster's restore. Such a member has another cluster ID, so it cannot join
@@ -85,8 +87,8 @@ func (g *Guard) survey(ctx context.Context) (local origin, peers []origin) {
 	local = origin{self: g.env.ID, cluster: g.cfg.ClusterID}
 	var awaited []members.Member
 	for _, m := range g.cfg.Members() {
-		local.members = append(local.members, peercall.Member(m))
-		if m.ID != local.self && !hasServed(peercall.Member(m)) {
+		local.members = append(local.members, ask.Member(m))
+		if m.ID != local.self && !hasServed(ask.Member(m)) {
 			awaited = append(awaited, m)
 		}
 	}
@@ -95,7 +97,7 @@ func (g *Guard) survey(ctx context.Context) (local origin, peers []origin) {
 	}
 	peers = peercall.FanOut(ctx, awaited, peerTimeout, func(ctx context.Context, m members.Member) origin {
 		cluster, list, err := g.cfg.Cluster(ctx, m.PeerURLs)
-		i := slices.IndexFunc(list, func(x peercall.Member) bool { return sameURLs(x, peercall.Member(m)) })
+		i := slices.IndexFunc(list, func(x ask.Member) bool { return sameURLs(x, ask.Member(m)) })
 		if err != nil || i < 0 {
 			return origin{}
 		}
@@ -142,8 +144,8 @@ func (g *Guard) expel(local origin, peers []origin) {
 		if !local.plain() && g.warned[peer.self] != peer.cluster {
 			g.warned[peer.self] = peer.cluster
 			g.env.Log.Error("a peer was not restored like this member; restore it with the same file, token and bump",
-				zap.String("peer", peer.describe()), zap.String("remote-peer-cluster-id", peercall.Hex(peer.cluster)),
-				zap.String("local-member-cluster-id", peercall.Hex(local.cluster)))
+				zap.String("peer", peer.describe()), zap.String("remote-peer-cluster-id", text.Hex(peer.cluster)),
+				zap.String("local-member-cluster-id", text.Hex(local.cluster)))
 		}
 	}
 	g.expelled.Store(&ids)
@@ -151,6 +153,6 @@ func (g *Guard) expel(local origin, peers []origin) {
 
 // describe names a peer. Its URLs may hold a password, so they are left out.
 func (o origin) describe() string {
-	i := slices.IndexFunc(o.members, func(m peercall.Member) bool { return m.ID == o.self })
+	i := slices.IndexFunc(o.members, func(m ask.Member) bool { return m.ID == o.self })
 	return fmt.Sprintf("member %q (%x)", o.members[i].Name, o.self)
 }

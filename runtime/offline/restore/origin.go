@@ -4,14 +4,14 @@ import (
 	"slices"
 
 	"sluice/runtime/address"
-	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // origin is what one member knows of its cluster. It is what etcd and Sluice report on their peer URLs.
 type origin struct {
 	self, cluster uint64
-	members       []peercall.Member
+	members       []ask.Member
 }
 
 func (o origin) ids() (ids []uint64) {
@@ -37,7 +37,7 @@ func (o origin) plain() bool { return o.cluster == members.ClusterID(o.ids()) }
 // unused reports whether the member has never seen a quorum.
 func (o origin) unused() bool { return !slices.ContainsFunc(o.members, hasServed) }
 
-func hasServed(m peercall.Member) bool { return len(m.ClientURLs) > 0 }
+func hasServed(m ask.Member) bool { return len(m.ClientURLs) > 0 }
 
 // rival reports whether peer claims the same peer URLs for another cluster.
 func (o origin) rival(peer origin) bool {
@@ -49,13 +49,13 @@ func (o origin) sameToken(peer origin) bool { return slices.Equal(o.ids(), peer.
 
 // awaits reports whether the member at peer's URLs has never been part of o's cluster.
 func (o origin) awaits(peer origin) bool {
-	i := slices.IndexFunc(peer.members, func(m peercall.Member) bool { return m.ID == peer.self })
-	return i >= 0 && slices.ContainsFunc(o.members, func(m peercall.Member) bool {
+	i := slices.IndexFunc(peer.members, func(m ask.Member) bool { return m.ID == peer.self })
+	return i >= 0 && slices.ContainsFunc(o.members, func(m ask.Member) bool {
 		return !hasServed(m) && sameURLs(m, peer.members[i])
 	})
 }
 
-func sameURLs(a, b peercall.Member) bool {
+func sameURLs(a, b ask.Member) bool {
 	return slices.ContainsFunc(address.URLs(a.PeerURLs), func(u string) bool {
 		return slices.Contains(address.URLs(b.PeerURLs), u)
 	})

@@ -9,15 +9,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // founder returns member self of three. A backup of 0 stands for an empty start. served lists those that have served.
 func founder(self int, token string, backup uint64, served ...int) (o origin) {
 	for i, url := range []string{"http://a:1", "http://b:1", "http://c:1"} {
-		m := peercall.Member{ID: members.MemberID([]string{url}, token), PeerURLs: []string{url}}
+		m := ask.Member{ID: members.MemberID([]string{url}, token), PeerURLs: []string{url}}
 		if slices.Contains(served, i) {
 			m.ClientURLs = []string{url + "0"}
 		}
@@ -69,7 +69,7 @@ func TestClusterIDDependsOnFileAndBump(t *testing.T) {
 	cfg.InitialClusterToken = "new"
 	restored := func(dir string) uint64 {
 		cfg.DataDir = dir
-		result, err := Run(t.Context(), cfg, nil)
+		result, err := Run(t.Context(), cfg)
 		check(t, err)
 		return result.ClusterID
 	}

@@ -81,11 +81,11 @@ type Result struct {
 }
 
 // Run restores cfg.File or cfg.Archive. resolver compares the advertised peer URLs with those of the initial cluster.
-func Run(ctx context.Context, cfg Config, resolver bootstrap.Resolver) (_ Result, err error) {
+func Run(ctx context.Context, cfg Config) (_ Result, err error) {
 	if cfg.Progress == nil {
 		cfg.Progress = func(string, int64, int64) {}
 	}
-	cluster, err := cfg.found(ctx, resolver)
+	cluster, err := cfg.found(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -120,10 +120,11 @@ func Run(ctx context.Context, cfg Config, resolver bootstrap.Resolver) (_ Result
 func (c *Config) bumps() bool { return c.BumpByClock || c.RevisionBump > 0 }
 
 // found derives the new cluster's IDs.
-func (c *Config) found(ctx context.Context, resolver bootstrap.Resolver) (bootstrap.Founding, error) {
+func (c *Config) found(ctx context.Context) (bootstrap.Founding, error) {
 	cluster, err := bootstrap.Found(ctx, bootstrap.Config{
 		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, InitialCluster: c.InitialCluster,
-		InitialClusterToken: cmp.Or(c.InitialClusterToken, rand.Text()), Resolver: resolver, Logger: zap.NewNop(),
+		InitialClusterToken: cmp.Or(c.InitialClusterToken, rand.Text()), Resolver: bootstrap.SystemResolver{},
+		Logger: zap.NewNop(),
 	})
 	if err == nil && c.InitialClusterToken == "" && len(cluster.Members) > 1 {
 		err = fmt.Errorf("a cluster of %d members needs --initial-cluster-token: "+

@@ -73,7 +73,7 @@ func tree(t *testing.T) (paths []string) {
 func wantRefusal(ctx context.Context, t *testing.T, cfg Config, text string) {
 	t.Helper()
 	before := tree(t)
-	_, err := Run(ctx, cfg, nil)
+	_, err := Run(ctx, cfg)
 	wantError(t, err, text)
 	if after := tree(t); !slices.Equal(before, after) {
 		t.Errorf("files changed from %q to %q", before, after)
@@ -82,7 +82,7 @@ func wantRefusal(ctx context.Context, t *testing.T, cfg Config, text string) {
 
 func wantRestored(t *testing.T, cfg Config) {
 	t.Helper()
-	result, err := Run(t.Context(), cfg, nil)
+	result, err := Run(t.Context(), cfg)
 	check(t, err)
 	d, err := newDirs(cfg.DataDir, cfg.WALDir)
 	check(t, err)
@@ -104,7 +104,7 @@ func wantRestored(t *testing.T, cfg Config) {
 
 // interrupt runs a restore up to a failure after that many renames, and reports whether it got that far.
 func interrupt(t *testing.T, cfg Config, renames int) (_ *target, failed bool) {
-	cluster, err := cfg.found(t.Context(), nil)
+	cluster, err := cfg.found(t.Context())
 	check(t, err)
 	source, size, err := openBackup(cfg.File)
 	check(t, err)

@@ -42,7 +42,7 @@ func write(t *testing.T, w io.Writer, content []byte) {
 func TestCompressedBackupGivesTheSameCluster(t *testing.T) {
 	cfg, sound := setUp(t)
 	cfg.InitialClusterToken = "new"
-	want, err := Run(t.Context(), cfg, nil)
+	want, err := Run(t.Context(), cfg)
 	check(t, err)
 	encoder, err := zstd.NewWriter(nil)
 	check(t, err)
@@ -52,7 +52,7 @@ func TestCompressedBackupGivesTheSameCluster(t *testing.T) {
 	} {
 		check(t, os.WriteFile(cfg.File, packed, 0o600))
 		cfg.DataDir = name
-		if got, err := Run(t.Context(), cfg, nil); err != nil || got.ClusterID != want.ClusterID {
+		if got, err := Run(t.Context(), cfg); err != nil || got.ClusterID != want.ClusterID {
 			t.Errorf("%s gives %+v and %v, want %+v", name, got, err, want)
 		}
 	}

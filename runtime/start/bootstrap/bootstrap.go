@@ -17,6 +17,7 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // Config describes the member to open. Fields without a comment mean the same as in runtime.Config.
@@ -53,7 +54,7 @@ type Config struct {
 // Peers queries the members of a running cluster.
 type Peers interface {
 	peercall.VersionClient
-	Cluster(ctx context.Context, urls []string) (id uint64, members []peercall.Member, err error)
+	Cluster(ctx context.Context, urls []string) (id uint64, members []ask.Member, err error)
 	DowngradeEnabled(ctx context.Context, urls []string) (bool, error)
 }
 

@@ -14,10 +14,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/text"
 	"sluice/runtime/address"
-	"sluice/runtime/peercall"
 	"sluice/runtime/start/compat"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/wire"
 )
 
@@ -160,7 +161,7 @@ func (c *Config) newCluster(ctx context.Context) (identity, error) {
 	var ids []uint64
 	for i, m := range f.members {
 		if i > 0 && m.ID == ids[i-1] {
-			return identity{}, fmt.Errorf("initial cluster %s has two members with ID %s", initial, peercall.Hex(m.ID))
+			return identity{}, fmt.Errorf("initial cluster %s has two members with ID %s", initial, text.Hex(m.ID))
 		}
 		ids = append(ids, m.ID)
 	}
@@ -252,14 +253,14 @@ func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) (
 			if err != nil {
 				return nil
 			}
-			i := slices.IndexFunc(list, func(m peercall.Member) bool { return m.ID == f.local })
+			i := slices.IndexFunc(list, func(m ask.Member) bool { return m.ID == f.local })
 			if i >= 0 && len(list[i].ClientURLs) > 0 {
 				known.Store(true)
 			}
 			if cluster != f.cluster {
 				return nil
 			}
-			if slices.ContainsFunc(list, func(m peercall.Member) bool { return len(m.ClientURLs) > 0 }) {
+			if slices.ContainsFunc(list, func(m ask.Member) bool { return len(m.ClientURLs) > 0 }) {
 				served.Store(true)
 			}
 			server, _, _ := c.Peers.Version(ctx, []string{u})
@@ -269,7 +270,7 @@ func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) (
 	if err := calls.Wait(); err != nil || !known.Load() {
 		return served.Load(), err
 	}
-	return false, fmt.Errorf("member %s has already been bootstrapped", peercall.Hex(f.local))
+	return false, fmt.Errorf("member %s has already been bootstrapped", text.Hex(f.local))
 }
 
 func sorted(s []string) []string {

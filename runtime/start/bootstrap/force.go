@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/snapshots"
@@ -80,8 +81,8 @@ func (s *Storage) ForceNewCluster(t *members.Table) error {
 	if _, err := s.WAL.Flush(true); err != nil {
 		return fmt.Errorf("force a new cluster: %w", err)
 	}
-	s.cfg.Logger.Info("forcing restart member", zap.String("cluster-id", peercall.Hex(s.ClusterID)),
-		zap.String("local-member-id", peercall.Hex(s.MemberID)), zap.Uint64("commit-index", s.HardState.Commit))
+	s.cfg.Logger.Info("forcing restart member", zap.String("cluster-id", text.Hex(s.ClusterID)),
+		zap.String("local-member-id", text.Hex(s.MemberID)), zap.Uint64("commit-index", s.HardState.Commit))
 	return nil
 }
 

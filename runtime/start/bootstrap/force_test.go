@@ -11,17 +11,17 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/peercall"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/wire"
 )
 
 // runningCluster responds like the peers of a running cluster with these members.
-type runningCluster []peercall.Member
+type runningCluster []ask.Member
 
-func (c runningCluster) Cluster(context.Context, []string) (uint64, []peercall.Member, error) {
+func (c runningCluster) Cluster(context.Context, []string) (uint64, []ask.Member, error) {
 	return 0xabc, slices.Clone(c), nil
 }
 

@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // Founding is the identity and the first log entries of a member of a new cluster.
@@ -30,6 +30,6 @@ func Found(ctx context.Context, c Config) (Founding, error) {
 // noPeers implements the one method that newCluster calls.
 type noPeers struct{ Peers }
 
-func (noPeers) Cluster(context.Context, []string) (uint64, []peercall.Member, error) {
+func (noPeers) Cluster(context.Context, []string) (uint64, []ask.Member, error) {
 	return 0, nil, errors.ErrUnsupported
 }

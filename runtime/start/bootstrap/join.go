@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/start/compat"
 	"sluice/stages/apply/members"
@@ -68,7 +69,7 @@ func (c *Config) join(ctx context.Context) (identity, error) {
 		if m.ID == f.local && len(m.ClientURLs) > 0 {
 			return identity{}, fmt.Errorf("member %s has already been bootstrapped: "+
 				"it has run in this cluster before, but its data is no longer in %s; "+
-				"remove the member and add it again", peercall.Hex(m.ID), c.DataDir)
+				"remove the member and add it again", text.Hex(m.ID), c.DataDir)
 		}
 	}
 	if err := c.checkJoinable(ctx, f); err != nil {
@@ -78,10 +79,10 @@ func (c *Config) join(ctx context.Context) (identity, error) {
 }
 
 // fetchCluster returns the cluster ID and member list from the first URL that responds.
-func (c *Config) fetchCluster(ctx context.Context, urls []string) (uint64, []peercall.Member, error) {
+func (c *Config) fetchCluster(ctx context.Context, urls []string) (uint64, []ask.Member, error) {
 	type response struct {
 		id   uint64
-		list []peercall.Member
+		list []ask.Member
 	}
 	t, err := ask.First(ctx, len(urls), hedgeDelay, func(ctx context.Context, i int) (response, error) {
 		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -96,13 +97,13 @@ func (c *Config) fetchCluster(ctx context.Context, urls []string) (uint64, []pee
 	if err != nil {
 		return 0, nil, ErrNoClusterInfo
 	}
-	slices.SortFunc(t.list, func(a, b peercall.Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(t.list, func(a, b ask.Member) int { return cmp.Compare(a.ID, b.ID) })
 	return t.id, t.list, nil
 }
 
 // match assigns each initial member the ID of the existing member with the same URLs. It keeps the configured names.
 func (c *Config) match(
-	ctx context.Context, initial initialCluster, cluster uint64, existing []peercall.Member,
+	ctx context.Context, initial initialCluster, cluster uint64, existing []ask.Member,
 ) (identity, error) {
 	if len(existing) != len(initial.members) {
 		return identity{}, errors.New("member count is unequal")
@@ -128,7 +129,7 @@ func (c *Config) match(
 		if found < 0 {
 			return identity{}, fmt.Errorf("PeerURLs: no match found for existing member (%s, %v), "+
 				"last resolver error (%w)",
-				peercall.Hex(m.ID), m.PeerURLs, last)
+				text.Hex(m.ID), m.PeerURLs, last)
 		}
 		if left[found].Name == c.Name {
 			f.local = m.ID
@@ -146,22 +147,22 @@ func (c *Config) match(
 
 // mayMatch reports whether the URLs of m and l are worth resolving: they share one as written, or neither shares one
 // with anybody else. A name that is not needed may have no record yet, such as that of a pod that is not ready.
-func mayMatch(m peercall.Member, l members.Member, existing []peercall.Member, initial []members.Member) bool {
+func mayMatch(m ask.Member, l members.Member, existing []ask.Member, initial []members.Member) bool {
 	share := func(a, b []string) bool { return len(unmatched(a, b)) < len(a) }
 	return share(m.PeerURLs, l.PeerURLs) ||
 		!slices.ContainsFunc(initial, func(other members.Member) bool { return share(m.PeerURLs, other.PeerURLs) }) &&
-			!slices.ContainsFunc(existing, func(other peercall.Member) bool { return share(other.PeerURLs, l.PeerURLs) })
+			!slices.ContainsFunc(existing, func(other ask.Member) bool { return share(other.PeerURLs, l.PeerURLs) })
 }
 
 // formatCluster formats a cluster as etcd's errors do.
-func formatCluster(id uint64, list []peercall.Member) string {
+func formatCluster(id uint64, list []ask.Member) string {
 	var shown []string
 	for _, m := range list {
 		shown = append(shown, fmt.Sprintf(
 			"&{ID:%s RaftAttributes:{PeerURLs:%v IsLearner:%t} Attributes:{Name:%s ClientURLs:%v}}",
-			peercall.Hex(m.ID), m.PeerURLs, m.IsLearner, m.Name, m.ClientURLs))
+			text.Hex(m.ID), m.PeerURLs, m.IsLearner, m.Name, m.ClientURLs))
 	}
-	return fmt.Sprintf("{ClusterID:%s Members:[%s] RemovedMemberIDs:[]}", peercall.Hex(id), strings.Join(shown, " "))
+	return fmt.Sprintf("{ClusterID:%s Members:[%s] RemovedMemberIDs:[]}", text.Hex(id), strings.Join(shown, " "))
 }
 
 // checkJoinable checks the cluster version that the peers report. It must be at most this binary's version or, during
@@ -186,7 +187,7 @@ func (c *Config) checkJoinable(ctx context.Context, f identity) error {
 		cluster = cluster.Release()
 		if cluster.Less(low) || high.Less(cluster) {
 			c.Logger.Warn("cluster version of remote member is not compatible; leaving local member",
-				zap.String("remote-member-id", peercall.Hex(v.ID)),
+				zap.String("remote-member-id", text.Hex(v.ID)),
 				zap.String("remote-member-cluster-version", v.Cluster),
 				zap.String("minimum-cluster-version-supported", low.String()),
 				zap.String("maximum-cluster-version-supported", high.String()))
@@ -223,7 +224,7 @@ func (c *Config) downgrading(ctx context.Context, others []members.Member) bool 
 		enabled, err := c.Peers.DowngradeEnabled(ctx, others[i].PeerURLs)
 		if err != nil {
 			c.Logger.Warn("failed to get downgrade enabled status",
-				zap.String("remote-member-id", peercall.Hex(others[i].ID)), zap.Error(err))
+				zap.String("remote-member-id", text.Hex(others[i].ID)), zap.Error(err))
 		}
 		return enabled, err
 	})

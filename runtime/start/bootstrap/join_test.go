@@ -8,16 +8,16 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/tests/testkit/bubble"
 )
 
 // laggingPeer lists the second member only after it has applied its addition.
 type laggingPeer struct{ applies time.Time }
 
-func (p laggingPeer) Cluster(context.Context, []string) (uint64, []peercall.Member, error) {
-	list := []peercall.Member{
+func (p laggingPeer) Cluster(context.Context, []string) (uint64, []ask.Member, error) {
+	list := []ask.Member{
 		{ID: 1, Name: "m1", PeerURLs: []string{"http://127.0.0.1:1"}}, {ID: 2, PeerURLs: []string{"http://127.0.0.1:2"}},
 	}
 	if time.Now().Before(p.applies) {

@@ -10,10 +10,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/peercall"
 	"sluice/runtime/workers/snapshots"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // ErrDatabaseLost matches the errors about a database that is missing, or older than the start of its log.
@@ -99,7 +99,7 @@ func loggedPeers(dir *snap.Dir, r *wal.Recovery) map[uint64][]string {
 	}
 	for _, e := range r.Contents.Entries {
 		var change raftpb.ConfChange
-		var m peercall.Member
+		var m ask.Member
 		switch {
 		case e.GetType() != raftpb.EntryConfChange || proto.Unmarshal(e.GetData(), &change) != nil:
 		case change.GetType() == raftpb.ConfChangeRemoveNode:

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/peercall"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/tests/testkit/bubble"
 )
 
@@ -31,10 +31,11 @@ func TestJoinResolvesOnlyURLsThatDifferAsWritten(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				var existing []peercall.Member
+				var existing []ask.Member
 				for i := range x.existing {
 					at := (i + token) % len(x.existing)
-					existing = append(existing, peercall.Member{ID: uint64(at + 1), PeerURLs: strings.Split(x.existing[at], ",")})
+					existing = append(existing,
+						ask.Member{ID: uint64(at + 1), PeerURLs: strings.Split(x.existing[at], ",")})
 				}
 				start := time.Now()
 				if id, err := c.match(t.Context(), initial, 7, existing); err != nil || id.local != 3 || time.Since(start) > 0 {

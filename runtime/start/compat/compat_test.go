@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/peercall"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/tests/testkit/external"
 )
 
@@ -104,7 +104,7 @@ func (p peer) Version(context.Context, []string) (server, cluster string, err er
 	return p.server, "3.5.0", p.err
 }
 
-func (p peer) Cluster(context.Context, []string) (uint64, []peercall.Member, error) {
+func (p peer) Cluster(context.Context, []string) (uint64, []ask.Member, error) {
 	return p.cluster, nil, p.err
 }
 

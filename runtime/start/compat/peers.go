@@ -12,6 +12,7 @@ import (
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 const (
@@ -25,7 +26,7 @@ var ErrOldPeer = errors.New("a member is too old")
 // Peers queries the members of a running cluster.
 type Peers interface {
 	peercall.VersionClient
-	Cluster(ctx context.Context, urls []string) (id uint64, members []peercall.Member, err error)
+	Cluster(ctx context.Context, urls []string) (id uint64, members []ask.Member, err error)
 }
 
 // checkPeers returns an error if one of others responds, belongs to cluster and is too old.

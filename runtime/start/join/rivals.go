@@ -11,6 +11,7 @@ import (
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // rivalElections is the time between two searches, in election timeouts.
@@ -26,7 +27,7 @@ type Rivals struct {
 	ClusterID            uint64
 	Members              func() *members.Table
 	// Cluster requests a peer's cluster ID and member list.
-	Cluster func(ctx context.Context, urls []string) (uint64, []peercall.Member, error)
+	Cluster func(ctx context.Context, urls []string) (uint64, []ask.Member, error)
 }
 
 // Run searches until the member stops. It sends no request while the cluster has all listed members.
@@ -59,9 +60,9 @@ func (r Rivals) search(ctx context.Context, listed types.URLsMap, stored []membe
 	check := func(ctx context.Context, m members.Member) []condition.Condition {
 		cluster, list, _ := r.Cluster(ctx, m.PeerURLs)
 		// Under another name, the address has been reused.
-		rival, named := find(list, func(x peercall.Member) bool { return x.Name == m.Name })
+		rival, named := find(list, func(x ask.Member) bool { return x.Name == m.Name })
 		// A member that is joining or leaving shares some peer with this one. Clusters with default settings share IDs.
-		related := cluster == r.ClusterID && rival.ID != r.Env.ID && slices.ContainsFunc(list, func(x peercall.Member) bool {
+		related := cluster == r.ClusterID && rival.ID != r.Env.ID && slices.ContainsFunc(list, func(x ask.Member) bool {
 			return slices.ContainsFunc(stored, func(own members.Member) bool { return own.ID == x.ID })
 		})
 		return condition.If(named && !related, condition.OtherCluster.Bad("%s is in the --initial-cluster of {member}, but "+

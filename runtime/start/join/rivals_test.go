@@ -7,9 +7,9 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
-	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 func TestOnlyAListedMemberWithAnotherStoreIsARival(t *testing.T) {
@@ -28,9 +28,9 @@ func TestOnlyAListedMemberWithAnotherStoreIsARival(t *testing.T) {
 		"the cluster that it came from": {clusterB, []members.Member{at(1, 7), at(2, 2), at(3, 3)}, true},
 	} {
 		r := Rivals{Env: worker.Env{ID: 1, Election: time.Minute}, ClusterID: clusterA}
-		r.Cluster = func(context.Context, []string) (_ uint64, list []peercall.Member, _ error) {
+		r.Cluster = func(context.Context, []string) (_ uint64, list []ask.Member, _ error) {
 			for _, m := range row.members {
-				list = append(list, peercall.Member(m))
+				list = append(list, ask.Member(m))
 			}
 			return row.cluster, list, nil
 		}

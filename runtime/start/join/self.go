@@ -10,6 +10,7 @@ import (
 	"sluice/runtime/peercall"
 	"sluice/runtime/settings"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // movedTimeout bounds the requests of a member that starts under another name and address.
@@ -19,7 +20,7 @@ const movedTimeout = 5 * time.Second
 type Self struct {
 	Transport Transport // nil without auto; only Cluster is used then
 	// Cluster requests a peer's cluster ID and member list.
-	Cluster   func(ctx context.Context, urls []string) (uint64, []peercall.Member, error)
+	Cluster   func(ctx context.Context, urls []string) (uint64, []ask.Member, error)
 	ClusterID uint64
 	Stored    *members.Table
 	Name      string   // from the settings
@@ -87,9 +88,10 @@ func (s Self) CheckNotCloned(ctx context.Context) error {
 func (s Self) moved(ctx context.Context) bool {
 	lists := func(ctx context.Context, peer members.Member) bool {
 		cluster, list, _ := s.Cluster(ctx, peer.PeerURLs) // a silent peer confirms nothing
-		return cluster == s.ClusterID && slices.ContainsFunc(list, func(m peercall.Member) bool {
+		return cluster == s.ClusterID && slices.ContainsFunc(list, func(m ask.Member) bool {
 			return m.ID == s.Stored.Local() && shareURL(m.PeerURLs, s.PeerURLs)
 		})
 	}
-	return slices.Contains(peercall.FanOut(ctx, peercall.Others(s.Stored.List(), s.Stored.Local()), movedTimeout, lists), true)
+	others := peercall.Others(s.Stored.List(), s.Stored.Local())
+	return slices.Contains(peercall.FanOut(ctx, others, movedTimeout, lists), true)
 }

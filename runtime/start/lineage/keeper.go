@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
@@ -170,7 +171,7 @@ func (k *Keeper) refuse(peer claim, table *members.Table) {
 	}
 	if before.met.IsZero() {
 		k.env.Log.Warn("refusing a peer that has other data under the same cluster ID",
-			zap.String("remote-peer-id", peercall.Hex(peer.Member)), zap.Int64("remote-peer-revision", peer.Revision),
+			zap.String("remote-peer-id", text.Hex(peer.Member)), zap.Int64("remote-peer-revision", peer.Revision),
 			zap.Int64("revision", k.cfg.Revision()))
 	}
 	k.verdict = k.judge(peer, table)

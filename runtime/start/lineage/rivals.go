@@ -8,7 +8,6 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/text"
-	"sluice/runtime/peercall"
 	"sluice/runtime/start/retired"
 	"sluice/stages/apply/members"
 )
@@ -38,7 +37,7 @@ func (k *Keeper) judge(peer claim, table *members.Table) error {
 	if peer.disowns(k.own) && !k.own.hasServed() {
 		return fmt.Errorf("member %s has already been bootstrapped: %s remembers it with other data than that in %s, "+
 			"and has revision %d. Put its data back, or see %sreplace-a-member",
-			peercall.Hex(k.own.Member), name(peer.Member, table), k.cfg.DataDir, peer.Revision, condition.Runbooks)
+			text.Hex(k.own.Member), name(peer.Member, table), k.cfg.DataDir, peer.Revision, condition.Runbooks)
 	}
 	// If each remembers the other with different data, nothing shows which cluster came first.
 	if peer.disowns(k.own) && peer.HasQuorum && !k.own.disowns(peer) {
@@ -82,5 +81,5 @@ func name(id uint64, table *members.Table) string {
 	if m, _ := table.Get(id); m.Name != "" {
 		return text.Printable(m.Name)
 	}
-	return "member " + peercall.Hex(id)
+	return "member " + text.Hex(id)
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/text"
+	"sluice/internal/version"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
@@ -57,7 +59,7 @@ type received struct {
 // New returns the Board of the member env.
 func New(env worker.Env, cfg Config) *Board {
 	return &Board{
-		env: env, cfg: cfg, peers: map[uint64]received{}, local: Status{Role: cfg.Role, ApplyVersion: ApplyVersion},
+		env: env, cfg: cfg, peers: map[uint64]received{}, local: Status{Role: cfg.Role, ApplyVersion: version.Apply},
 	}
 }
 
@@ -107,14 +109,14 @@ func (b *Board) Fetch(ctx context.Context, id uint64) (Status, error) {
 	got, due := received{at: time.Now()}, b.Local().Due
 	body, err := b.cfg.Network.Call(ctx, id, Call, nil)
 	if err != nil {
-		return Status{}, fmt.Errorf("request status of %s: %w", peercall.Hex(id), err)
+		return Status{}, fmt.Errorf("request status of %s: %w", text.Hex(id), err)
 	}
 	var response announcement
 	if err := json.Unmarshal(body, &response); err != nil {
-		return Status{}, fmt.Errorf("decode status of %s: %w", peercall.Hex(id), err)
+		return Status{}, fmt.Errorf("decode status of %s: %w", text.Hex(id), err)
 	}
 	if response.ID != id { // a replacement can have the peer URL of the member it replaces
-		return Status{}, fmt.Errorf("request status of %s: %s responded", peercall.Hex(id), peercall.Hex(response.ID))
+		return Status{}, fmt.Errorf("request status of %s: %s responded", text.Hex(id), text.Hex(response.ID))
 	}
 	got.status = response.Status
 	got.status.Due = due

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/version"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
 	"sluice/tests/testkit/bubble"
@@ -48,7 +49,8 @@ func TestPeerStatusExpires(t *testing.T) {
 			t.Fatal(err)
 		}
 		wait.Advance(freshPolls * time.Second)
-		if s, ok := b.Peer(2); !ok || !s.Fenced || s.Role != Standby || s.Applied != 7 || s.ApplyVersion != ApplyVersion {
+		s, ok := b.Peer(2)
+		if !ok || !s.Fenced || s.Role != Standby || s.Applied != 7 || s.ApplyVersion != version.Apply {
 			t.Errorf("got %+v, %t", s, ok)
 		}
 		wait.Advance(time.Nanosecond)

@@ -3,14 +3,7 @@
 // etcd and older Sluice releases announce nothing. A missing status means unknown, and never counts as agreement.
 package announce
 
-import (
-	"time"
-
-	"sluice/internal/version"
-)
-
-// ApplyVersion identifies the effect of log entries on the store.
-const ApplyVersion = version.Apply
+import "time"
 
 // Role says what a member is meant to become while it is a learner.
 type Role string

@@ -14,10 +14,10 @@ import (
 
 	"sluice/internal/pacer"
 	"sluice/internal/sleep"
+	"sluice/internal/text"
+	"sluice/internal/version"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/store"
-	"sluice/runtime/peercall"
-	"sluice/runtime/workers/announce"
 	"sluice/stages/apply/backend"
 )
 
@@ -53,7 +53,7 @@ func (s *Stage) newBaseWriter(ctx context.Context, history string, partBytes int
 		base:     format.Base{Upload: format.UploadID(s.cfg.Wall(time.Now()), rand.Uint32())},
 		size:     size,
 		sizeMax:  size,
-		manifest: format.Manifest{Member: peercall.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin, Labelled: true},
+		manifest: format.Manifest{Member: text.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin, Labelled: true},
 	}
 }
 
@@ -93,7 +93,7 @@ func (w *baseWriter) copyDatabase(pinned func(format.Position)) error {
 	if err != nil {
 		return err
 	}
-	w.base.Point = format.Point{Revision: revisionOf(stream.Reader(), before), ApplyVersion: announce.ApplyVersion}
+	w.base.Point = format.Point{Revision: revisionOf(stream.Reader(), before), ApplyVersion: version.Apply}
 	release := func() { _ = stream.Close() } // it cannot fail
 	defer release()
 	defer context.AfterFunc(w.ctx, release)()

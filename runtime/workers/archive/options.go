@@ -16,9 +16,6 @@ import (
 	"sluice/runtime/offline/archive/store"
 )
 
-// Unencrypted as the recipients allows plain objects in an archive that was encrypted.
-const Unencrypted = format.Plain
-
 // Options are the archive's settings.
 type Options struct {
 	store.Location               // an empty URL turns the archive off
@@ -28,7 +25,7 @@ type Options struct {
 }
 
 func (o Options) keys() []string {
-	if strings.TrimSpace(o.Recipients) == Unencrypted {
+	if strings.TrimSpace(o.Recipients) == format.Plain {
 		return nil
 	}
 	var keys []string
@@ -41,7 +38,7 @@ func (o Options) keys() []string {
 
 // Open validates the options and returns what they name. It neither writes nor uses the network.
 func (o Options) Open() (s store.Store, recipients []age.Recipient, err error) {
-	if o.Recipients != "" && strings.TrimSpace(o.Recipients) != Unencrypted {
+	if o.Recipients != "" && strings.TrimSpace(o.Recipients) != format.Plain {
 		if fips140.Enforced() {
 			return nil, nil, errors.New("--archive-recipient cannot be used in FIPS mode, because age's algorithms are " +
 				"not approved: --archive-sse has the store encrypt")

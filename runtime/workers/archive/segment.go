@@ -10,9 +10,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/version"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/store"
-	"sluice/runtime/workers/announce"
 	"sluice/stages/wire"
 )
 
@@ -59,7 +59,7 @@ func (s *Stage) uploadSegment(
 ) (_ format.Segment, bytes int64, err error) {
 	end := marks[len(marks)-1]
 	segment := format.Segment{
-		From: from, Point: format.Point{Revision: end.revision, Time: end.stamp.time, ApplyVersion: announce.ApplyVersion},
+		From: from, Point: format.Point{Revision: end.revision, Time: end.stamp.time, ApplyVersion: version.Apply},
 	}
 	if err := s.cfg.AwaitStored(ctx, end.index); err != nil {
 		return segment, 0, err

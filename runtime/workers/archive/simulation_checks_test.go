@@ -94,7 +94,7 @@ func (w *world) link(m *simMember) *link {
 		if !encrypted && recipients == "" && !w.encryptedAt.IsZero() && w.encryptedAt.Before(started) {
 			w.t.Errorf("property 5: %s is not encrypted", name)
 		}
-		if recipients == Unencrypted {
+		if recipients == format.Plain {
 			w.encryptedAt = time.Time{}
 		} else if encrypted && w.encryptedAt.IsZero() && strings.Contains(name, "/base/") {
 			w.encryptedAt = time.Now()

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"sluice/runtime/offline/archive/format"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/slow"
@@ -405,7 +406,7 @@ func (w *world) changeRecipients() {
 	}
 	one, other := w.keys[0].Recipient().String(), w.keys[1].Recipient().String()
 	set(pick(w.random, w.main.members...), pick(w.random, "", "", one, other))
-	final := pick(w.random, one, other, Unencrypted)
+	final := pick(w.random, one, other, format.Plain)
 	w.after(w.duration(), func() {
 		for _, m := range w.main.members {
 			set(m, final)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/workers/announce"
 )
 
@@ -17,7 +18,7 @@ const (
 )
 
 const refusal = "the archive is encrypted, but this member has no --archive-recipient; " +
-	"set it, or set it to " + Unencrypted + " to turn encryption off"
+	"set it, or set it to " + format.Plain + " to turn encryption off"
 
 // reporter is the state that only the status needs.
 type reporter struct {

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/version"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/store"
 	"sluice/runtime/workers/announce"
@@ -222,7 +223,7 @@ func (s *Stage) endOf(
 		}
 	}
 	present, err := s.inLog(ctx, end.Position, known.terms)
-	if present && end.ApplyVersion == announce.ApplyVersion {
+	if present && end.ApplyVersion == version.Apply {
 		cursor = end.Position
 	}
 	return end, cursor, err

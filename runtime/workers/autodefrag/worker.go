@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/system"
@@ -161,7 +162,7 @@ func (w *Worker) disarm(ctx context.Context, id uint64, v view) {
 	if id != w.env.ID {
 		why = "its member is fenced or no longer in the cluster"
 	}
-	fields := append(w.fields(v.size), zap.String("alarm-member-id", peercall.Hex(id)), zap.String("reason", why))
+	fields := append(w.fields(v.size), zap.String("alarm-member-id", text.Hex(id)), zap.String("reason", why))
 	if err := w.cfg.Disarm(ctx, id); err != nil {
 		w.env.Log.Warn("failed to disarm the NOSPACE alarm; it will be retried", append(fields, zap.Error(err))...)
 		return
@@ -286,7 +287,7 @@ func (w *Worker) reportOtherAlarms(v view) {
 	for _, id := range v.alarms {
 		w.env.Log.Warn("the NOSPACE alarm of another member blocks writes; start that member with --auto-defrag, "+
 			"remove it, or defragment it and run etcdctl alarm disarm",
-			zap.String("alarm-member-id", peercall.Hex(id)),
+			zap.String("alarm-member-id", text.Hex(id)),
 			zap.Bool("connected", !w.cfg.Member.ActiveSince(id).IsZero()))
 	}
 }

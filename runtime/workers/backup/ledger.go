@@ -7,9 +7,6 @@ import (
 	"sluice/internal/datadir"
 )
 
-// LedgerName is the name of the ledger in a member's snap directory.
-const LedgerName = datadir.Backups
-
 // ledger records in the data directory which backups it has produced. Their names cannot show that: unrelated clusters
 // with the same peer URLs and token have the same member IDs. They would also share the marker files, so the ledger
 // keeps their content too. A lost ledger only leaves backups unpruned.

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"sluice/internal/datadir"
 )
 
 // restarted returns a new Worker for the same member ID as w, on the data directory dataDir.
 func restarted(t *testing.T, w *Worker, dataDir string) *Worker {
 	cfg := w.cfg
-	cfg.Ledger = filepath.Join(dataDir, LedgerName)
+	cfg.Ledger = filepath.Join(dataDir, datadir.Backups)
 	w = New(w.env, cfg)
 	check(t, w.resume())
 	return w

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/periodic"
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
 	"sluice/runtime/workers/worker"
 )
 
@@ -159,7 +159,7 @@ func (f *Fence) Lift(detail string) error {
 		return errors.Join(err, f.write())
 	}
 	f.env.Log.Info("lifted the fence",
-		zap.String("local-member-id", peercall.Hex(f.env.ID)), zap.String("reason", detail))
+		zap.String("local-member-id", text.Hex(f.env.ID)), zap.String("reason", detail))
 	return nil
 }
 
@@ -241,7 +241,7 @@ func (f *Fence) stopError(m Marker) error {
 
 func (f *Fence) fields(m Marker) []zap.Field {
 	return []zap.Field{
-		zap.String("local-member-id", peercall.Hex(f.env.ID)), zap.String("reason", string(m.Reason)),
+		zap.String("local-member-id", text.Hex(f.env.ID)), zap.String("reason", string(m.Reason)),
 		zap.String("detail", m.Detail), zap.String("path", Path(f.cfg.SnapDir)),
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
 	"sluice/runtime/workers/worker"
 )
 
@@ -110,7 +110,7 @@ func (s *stepDown) attempt(ctx context.Context, term uint64, why reason, index u
 		return true
 	}
 	log := s.env.Log.With(
-		zap.String("local-member-id", peercall.Hex(s.env.ID)), zap.String("transferee-member-id", peercall.Hex(next.id)))
+		zap.String("local-member-id", text.Hex(s.env.ID)), zap.String("transferee-member-id", text.Hex(next.id)))
 	log.Warn(why.message)
 	err := s.transferOnce(ctx, term, next.id)
 	if err == nil {
@@ -134,7 +134,7 @@ func (s *stepDown) warnStuck() {
 	case time.Now().After(s.warnAt):
 		s.warnAt = time.Now().Add(stuckWarningInterval)
 		s.env.Log.Warn("this member is fenced but still leads, because no unfenced voter has caught up; "+
-			"leases are neither renewed nor expired", zap.String("local-member-id", peercall.Hex(s.env.ID)))
+			"leases are neither renewed nor expired", zap.String("local-member-id", text.Hex(s.env.ID)))
 	}
 }
 

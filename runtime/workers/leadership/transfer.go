@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
 )
 
 // rejoinHeartbeats is how long a transfer waits after its target was last seen disconnected. The target is probably
@@ -71,8 +71,8 @@ func (c *Controller) transfer(ctx context.Context, term, target uint64) error {
 //
 // Rule: contract/operations.md section 7.
 func (c *Controller) HandOver(ctx context.Context) {
-	local := zap.String("local-member-id", peercall.Hex(c.env.ID))
-	leader := zap.String("current-leader-member-id", peercall.Hex(c.leader()))
+	local := zap.String("local-member-id", text.Hex(c.env.ID))
+	leader := zap.String("current-leader-member-id", text.Hex(c.leader()))
 	switch {
 	case c.cfg.Lifetime().Err() != nil:
 		return
@@ -92,7 +92,7 @@ func (c *Controller) HandOver(ctx context.Context) {
 			return
 		}
 		target := next[try%len(next)].id
-		to := zap.String("transferee-member-id", peercall.Hex(target))
+		to := zap.String("transferee-member-id", text.Hex(target))
 		c.env.Log.Info("leadership transfer starting", local, leader, to)
 		began := time.Now()
 		err := c.transferOnce(ctx, term, target)
@@ -127,6 +127,6 @@ func (c *Controller) ReplaceLeader(ctx context.Context, term uint64) {
 	}
 	if err := c.transferOnce(ctx, term, target); err != nil {
 		c.env.Log.Warn("leadership transfer failed",
-			zap.String("local-member-id", peercall.Hex(c.env.ID)), zap.Error(err))
+			zap.String("local-member-id", text.Hex(c.env.ID)), zap.Error(err))
 	}
 }

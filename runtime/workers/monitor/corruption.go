@@ -9,11 +9,13 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 	"sluice/tracing"
 )
 
@@ -36,7 +38,7 @@ type CorruptionConfig struct {
 		View() *apply.View
 	}
 	Peers interface {
-		HashKV(ctx context.Context, urls []string, rev int64) (peercall.Hash, error)
+		HashKV(ctx context.Context, urls []string, rev int64) (ask.Hash, error)
 	}
 	Barrier      func(context.Context, *tracing.Trip) error // linearizable read barrier
 	RaiseAlarm   func(ctx context.Context, member uint64) error
@@ -60,7 +62,7 @@ func NewCorruption(env worker.Env, cfg CorruptionConfig) *Corruption {
 // peerHash is the result of a HashKV request to one peer.
 type peerHash struct {
 	id   uint64
-	hash peercall.Hash
+	hash ask.Hash
 	err  error
 }
 
@@ -82,17 +84,17 @@ func (m *Corruption) others() []members.Member {
 }
 
 // ownHash returns this member's hash at its current revision.
-func (m *Corruption) ownHash(ctx context.Context) (peercall.Hash, error) {
+func (m *Corruption) ownHash(ctx context.Context) (ask.Hash, error) {
 	view := m.cfg.Store.View()
 	defer view.Release()
 	hash, compact, at, err := view.KV.HashKVContext(ctx, 0)
-	return peercall.Hash{
+	return ask.Hash{
 		Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash,
 	}, err
 }
 
 // allHashes returns this member's hash at its current revision, and those of all peers at that revision.
-func (m *Corruption) allHashes(ctx context.Context) (peercall.Hash, []peerHash, error) {
+func (m *Corruption) allHashes(ctx context.Context) (ask.Hash, []peerHash, error) {
 	began := time.Now()
 	own, err := m.ownHash(ctx)
 	if err != nil {
@@ -107,18 +109,18 @@ func (m *Corruption) allHashes(ctx context.Context) (peercall.Hash, []peerHash, 
 //
 // Rule: contract/disk-and-peer.md section 13.
 func (m *Corruption) CheckInitial(ctx context.Context) error {
-	m.env.Log.Info("starting initial corruption check", zap.String("local-member-id", peercall.Hex(m.env.ID)),
+	m.env.Log.Info("starting initial corruption check", zap.String("local-member-id", text.Hex(m.env.ID)),
 		zap.Duration("timeout", m.env.RequestTimeout))
 	own, err := m.ownHash(context.WithoutCancel(ctx)) // a stop is no failure of the check
 	if err != nil {
-		return fmt.Errorf("%s failed to fetch hash: %w", peercall.Hex(m.env.ID), err)
+		return fmt.Errorf("%s failed to fetch hash: %w", text.Hex(m.env.ID), err)
 	}
 	peers := m.peerHashes(ctx, m.others(), own.HashRevision, 0) // the start waits no longer than etcd's
 	for _, p := range peers {
 		fields := []zap.Field{
-			zap.String("local-member-id", peercall.Hex(m.env.ID)), zap.Int64("local-member-revision", own.HashRevision),
+			zap.String("local-member-id", text.Hex(m.env.ID)), zap.Int64("local-member-revision", own.HashRevision),
 			zap.Int64("local-member-compact-revision", own.CompactRevision), zap.Uint32("local-member-hash", own.Hash),
-			zap.String("remote-peer-id", peercall.Hex(p.id)),
+			zap.String("remote-peer-id", text.Hex(p.id)),
 		}
 		if p.err != nil {
 			m.env.Log.Warn("failed to get hash from remote peer", append(fields, zap.Error(p.err))...)
@@ -138,8 +140,8 @@ func (m *Corruption) CheckInitial(ctx context.Context) error {
 	return m.judgeInitial(own, peers)
 }
 
-func (m *Corruption) judgeInitial(own peercall.Hash, peers []peerHash) error {
-	local := peercall.Hex(m.env.ID)
+func (m *Corruption) judgeInitial(own ask.Hash, peers []peerHash) error {
+	local := text.Hex(m.env.ID)
 	switch corrupt, complete := compareHashes(m.env.ID, own, peers); {
 	case len(peers) == 0:
 		m.env.Log.Info("initial corruption check has no peer to compare with", zap.String("local-member-id", local))
@@ -154,7 +156,7 @@ func (m *Corruption) judgeInitial(own peercall.Hash, peers []peerHash) error {
 	case !slices.Contains(corrupt, unknownMember):
 		for _, id := range corrupt {
 			m.env.Log.Error("a peer's hash differs from the majority",
-				zap.String("corrupted-member-id", peercall.Hex(id)))
+				zap.String("corrupted-member-id", text.Hex(id)))
 		}
 	case complete:
 		return fmt.Errorf("%s %w: no hash has a majority, so this member's data may be the intact copy",
@@ -169,7 +171,7 @@ func (m *Corruption) judgeInitial(own peercall.Hash, peers []peerHash) error {
 }
 
 // countCompared returns the number of peers whose hash is comparable with own.
-func countCompared(own peercall.Hash, peers []peerHash) (n int) {
+func countCompared(own ask.Hash, peers []peerHash) (n int) {
 	for _, p := range peers {
 		if p.err == nil && p.hash.CompactRevision == own.CompactRevision {
 			n++
@@ -179,7 +181,7 @@ func countCompared(own peercall.Hash, peers []peerHash) (n int) {
 }
 
 // mostCommon reports whether more members have this member's hash than any other.
-func mostCommon(own peercall.Hash, peers []peerHash) bool {
+func mostCommon(own ask.Hash, peers []peerHash) bool {
 	votes := map[uint32]int{own.Hash: 1}
 	for _, p := range peers {
 		if p.err == nil && p.hash.CompactRevision == own.CompactRevision {
@@ -210,7 +212,7 @@ func (m *Corruption) Run(ctx context.Context) error {
 		if d <= 0 {
 			return nil, func() {}
 		}
-		m.env.Log.Info("enabled corruption checking", zap.String("local-member-id", peercall.Hex(m.env.ID)),
+		m.env.Log.Info("enabled corruption checking", zap.String("local-member-id", text.Hex(m.env.ID)),
 			zap.String("check", what), zap.Duration("interval", d))
 		t := time.NewTicker(d)
 		return t.C, t.Stop
@@ -261,7 +263,7 @@ func (m *Corruption) Check(ctx context.Context) error {
 	}
 	for _, p := range peers {
 		if p.err != nil {
-			m.env.Log.Warn("failed to get hash from remote peer", zap.String("remote-peer-id", peercall.Hex(p.id)),
+			m.env.Log.Warn("failed to get hash from remote peer", zap.String("remote-peer-id", text.Hex(p.id)),
 				zap.Error(p.err))
 		}
 	}
@@ -271,8 +273,8 @@ func (m *Corruption) Check(ctx context.Context) error {
 		return nil
 	}
 	for _, corrupt := range corruptMembers(m.env.ID, before, after, peers) {
-		m.env.Log.Warn(reason, zap.String("corrupted-member-id", peercall.Hex(corrupt)),
-			zap.String("compared-member-id", peercall.Hex(id)),
+		m.env.Log.Warn(reason, zap.String("corrupted-member-id", text.Hex(corrupt)),
+			zap.String("compared-member-id", text.Hex(id)),
 			zap.Int64("revision", before.HashRevision))
 		if err := m.cfg.RaiseAlarm(ctx, corrupt); err != nil {
 			return err
@@ -301,7 +303,7 @@ func (m *Corruption) checkCompactions(ctx context.Context, checked int64) (int64
 		peers := m.peerHashes(ctx, others, own.Revision, 0) // they have kept these hashes
 		corrupt, complete := minorities(m.env.ID, own, peers)
 		for _, id := range corrupt {
-			m.env.Log.Error("Detected compaction hash mismatch", zap.String("corrupted-member-id", peercall.Hex(id)),
+			m.env.Log.Error("Detected compaction hash mismatch", zap.String("corrupted-member-id", text.Hex(id)),
 				zap.Int64("revision", own.Revision), zap.Int64("compact-revision", own.Previous))
 			if err := m.cfg.RaiseAlarm(ctx, id); err != nil {
 				return checked, err

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/reconfig"
 	"sluice/runtime/workers/system"
@@ -14,6 +15,7 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // Progress reports leadership and the followers' replication progress.
@@ -31,7 +33,7 @@ type LearnersConfig struct {
 	Raft  Progress
 	Store system.Store
 	Peers interface {
-		Promote(ctx context.Context, urls []string, id uint64, token string) ([]peercall.Member, error)
+		Promote(ctx context.Context, urls []string, id uint64, token string) ([]ask.Member, error)
 	}
 	Fenced, Connected func(id uint64) bool
 }
@@ -78,7 +80,7 @@ func (m *Learners) Forward(ctx context.Context, id uint64, token string) ([]memb
 	if !ok || leader.ID == m.env.ID {
 		return nil, propose.ErrNoLeader
 	}
-	var list []peercall.Member
+	var list []ask.Member
 	err := peercall.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
 		list, err = m.cfg.Peers.Promote(ctx, leader.PeerURLs, id, token)
 		return err
@@ -89,7 +91,7 @@ func (m *Learners) Forward(ctx context.Context, id uint64, token string) ([]memb
 				return nil, known
 			}
 		}
-		return nil, fmt.Errorf("%w: ask %s: %w", propose.ErrNoLeader, peercall.Hex(leader.ID), err)
+		return nil, fmt.Errorf("%w: ask %s: %w", propose.ErrNoLeader, text.Hex(leader.ID), err)
 	}
 	out := make([]members.Member, 0, len(list))
 	for _, x := range list {

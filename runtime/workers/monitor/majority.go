@@ -3,8 +3,8 @@ package monitor
 import (
 	"slices"
 
-	"sluice/runtime/peercall"
 	"sluice/stages/apply/mvcc"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // unknownMember stands for the corrupt member when members disagree and no majority shows which side is right.
@@ -35,7 +35,7 @@ func outvoted[Report comparable](groups map[Report][]uint64, size int) []uint64 
 
 // compareHashes returns the members whose hash is outvoted, and whether every peer could be compared. Hashes are
 // comparable only at the same compact revision.
-func compareHashes(local uint64, own peercall.Hash, peers []peerHash) (corrupt []uint64, complete bool) {
+func compareHashes(local uint64, own ask.Hash, peers []peerHash) (corrupt []uint64, complete bool) {
 	groups := map[uint32][]uint64{own.Hash: {local}}
 	complete = true
 	for _, p := range peers {
@@ -50,13 +50,13 @@ func compareHashes(local uint64, own peercall.Hash, peers []peerHash) (corrupt [
 
 // minorities is compareHashes for the hash of a compaction.
 func minorities(leader uint64, own mvcc.CompactionHash, peers []peerHash) (corrupt []uint64, complete bool) {
-	return compareHashes(leader, peercall.Hash{Hash: own.Hash, CompactRevision: own.Previous}, peers)
+	return compareHashes(leader, ask.Hash{Hash: own.Hash, CompactRevision: own.Previous}, peers)
 }
 
 // differing returns the first member whose response conflicts with the leader's, 0 for none, and the broken rule.
 // Either side may be the corrupt one. before and after are the leader's own hashes; the peers were asked in between
 // for the revision of before.
-func differing(leader uint64, before, after peercall.Hash, peers []peerHash) (id uint64, reason string) {
+func differing(leader uint64, before, after ask.Hash, peers []peerHash) (id uint64, reason string) {
 	if hashChanged(before, after) {
 		return leader, "found hash mismatch"
 	}
@@ -75,7 +75,7 @@ func differing(leader uint64, before, after peercall.Hash, peers []peerHash) (id
 }
 
 // corruptMembers returns the members that a periodic check raises the alarm for. It takes the arguments of differing.
-func corruptMembers(leader uint64, before, after peercall.Hash, peers []peerHash) []uint64 {
+func corruptMembers(leader uint64, before, after ask.Hash, peers []peerHash) []uint64 {
 	if hashChanged(before, after) {
 		return []uint64{leader}
 	}
@@ -94,7 +94,7 @@ func corruptMembers(leader uint64, before, after peercall.Hash, peers []peerHash
 }
 
 // hashChanged reports whether one member gave two hashes for the same range of revisions.
-func hashChanged(before, after peercall.Hash) bool {
+func hashChanged(before, after ask.Hash) bool {
 	return before.HashRevision == after.HashRevision && before.CompactRevision == after.CompactRevision &&
 		before.Hash != after.Hash
 }

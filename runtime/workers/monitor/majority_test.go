@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/runtime/peercall"
 	"sluice/stages/apply/mvcc"
+	"sluice/stages/replicate/peer/ask"
 )
 
 var errUnreachable = errors.New("connection refused")
@@ -15,15 +15,15 @@ var errUnreachable = errors.New("connection refused")
 //
 // Rule: contract/disk-and-peer.md section 13.
 func TestDiffering(t *testing.T) {
-	own := peercall.Hash{Revision: 9, HashRevision: 9, CompactRevision: 5, Hash: 7}
-	later := peercall.Hash{Revision: 12, HashRevision: 12, CompactRevision: 8, Hash: 70}
+	own := ask.Hash{Revision: 9, HashRevision: 9, CompactRevision: 5, Hash: 7}
+	later := ask.Hash{Revision: 12, HashRevision: 12, CompactRevision: 8, Hash: 70}
 	peer := func(revision, compact int64, hash uint32) []peerHash {
-		return []peerHash{{id: 2, err: errUnreachable}, {id: 3, hash: peercall.Hash{
+		return []peerHash{{id: 2, err: errUnreachable}, {id: 3, hash: ask.Hash{
 			Revision: revision, HashRevision: 9, CompactRevision: compact, Hash: hash,
 		}}}
 	}
 	for i, c := range []struct {
-		before, after peercall.Hash
+		before, after ask.Hash
 		peers         []peerHash
 		want          uint64
 	}{
@@ -34,8 +34,8 @@ func TestDiffering(t *testing.T) {
 		{own, own, peer(9, 6, 7), 3},
 		{own, later, peer(12, 8, 8), 0},
 		{own, later, peer(13, 5, 7), 3},
-		{own, peercall.Hash{Revision: 9, HashRevision: 9, CompactRevision: 5, Hash: 8}, peer(9, 5, 7), 1},
-		{own, peercall.Hash{Revision: 9, HashRevision: 9, CompactRevision: 6, Hash: 8}, peer(9, 5, 7), 0},
+		{own, ask.Hash{Revision: 9, HashRevision: 9, CompactRevision: 5, Hash: 8}, peer(9, 5, 7), 1},
+		{own, ask.Hash{Revision: 9, HashRevision: 9, CompactRevision: 6, Hash: 8}, peer(9, 5, 7), 0},
 	} {
 		if id, reason := differing(1, c.before, c.after, c.peers); id != c.want || (reason == "") != (id == 0) {
 			t.Errorf("case %d: %d, %q, want %d", i, id, reason, c.want)
@@ -47,7 +47,7 @@ func TestDiffering(t *testing.T) {
 func TestMinorities(t *testing.T) {
 	own := mvcc.CompactionHash{Hash: 7, Previous: 5, Revision: 9}
 	peer := func(id uint64, compact int64, hash uint32) peerHash {
-		return peerHash{id: id, hash: peercall.Hash{CompactRevision: compact, Hash: hash}}
+		return peerHash{id: id, hash: ask.Hash{CompactRevision: compact, Hash: hash}}
 	}
 	silent := peerHash{id: 9, err: errUnreachable}
 	for i, c := range []struct {
@@ -73,7 +73,7 @@ func TestMinorities(t *testing.T) {
 
 func TestPeriodicCheckNamesMembersOutsideTheMajority(t *testing.T) {
 	report := func(revision, compact int64, hash uint32) peerHash {
-		return peerHash{hash: peercall.Hash{
+		return peerHash{hash: ask.Hash{
 			Revision: revision, HashRevision: 9, CompactRevision: compact, Hash: hash,
 		}}
 	}

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/periodic"
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
@@ -114,7 +115,7 @@ func (m *Versions) lowestVersion(ctx context.Context) (lowest members.Version, a
 		server, err := members.ParseVersion(v.Server)
 		if v.Err != nil || err != nil {
 			m.env.Log.Warn("failed to get version",
-				zap.String("remote-member-id", peercall.Hex(v.ID)), zap.NamedError("error", v.Err))
+				zap.String("remote-member-id", text.Hex(v.ID)), zap.NamedError("error", v.Err))
 			return members.Version{}, false
 		}
 		server = server.Release()

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
@@ -58,7 +59,7 @@ func (a *Arbiter) Serve(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	a.env.Log.Info("allowed a fenced member to restart for a repair",
-		zap.String("remote-peer-id", peercall.Hex(r.Member)))
+		zap.String("remote-peer-id", text.Hex(r.Member)))
 	return []byte("{}"), nil
 }
 

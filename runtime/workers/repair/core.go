@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
 	"sluice/runtime/workers/announce"
 	"sluice/stages/persist/wal"
 )
@@ -26,7 +26,7 @@ type peerState struct {
 // count: they still vote and append.
 func (c *core) permit(now time.Time, hold time.Duration, requester uint64, cluster []peerState) error {
 	if c.holder != requester && now.Before(c.until) {
-		return fmt.Errorf("member %s is restarting for a repair", peercall.Hex(c.holder))
+		return fmt.Errorf("member %s is restarting for a repair", text.Hex(c.holder))
 	}
 	voters, live, known := 0, 0, false
 	for _, p := range cluster {
@@ -37,7 +37,7 @@ func (c *core) permit(now time.Time, hold time.Duration, requester uint64, clust
 		case p.id == requester:
 			known = true
 		case p.repairing:
-			return fmt.Errorf("member %s is under repair", peercall.Hex(p.id))
+			return fmt.Errorf("member %s is under repair", text.Hex(p.id))
 		case p.voter && p.live:
 			live++
 		}

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
@@ -119,7 +119,7 @@ func (d *Donor) ServeCopy(ctx context.Context, body []byte, w io.Writer) error {
 		return refuse(w, err)
 	}
 	defer func() { _ = stream.Close() }() // cannot fail
-	log := d.env.Log.With(zap.String("remote-peer-id", peercall.Hex(r.Member)), zap.Uint64("index", stream.Index))
+	log := d.env.Log.With(zap.String("remote-peer-id", text.Hex(r.Member)), zap.Uint64("index", stream.Index))
 	log.Info("sending the database to a member under repair", zap.Int64("bytes", stream.Size))
 	if err := d.send(stream, w); err != nil {
 		log.Warn("sending the database to a member under repair failed", zap.Error(err))

@@ -11,10 +11,10 @@ import (
 	"go.uber.org/zap"
 
 	steplog "sluice/internal/progress"
+	"sluice/internal/version"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/lineage"
-	"sluice/runtime/workers/announce"
 	"sluice/stages/persist/snap"
 )
 
@@ -44,7 +44,7 @@ func (c Config) downloadAny(ctx context.Context, log *bootstrap.Log, peers []str
 func (c Config) download(ctx context.Context, log *bootstrap.Log, url string) (got copied, err error) {
 	place := lineage.Place{SnapDir: c.Storage.SnapDir, MemberID: log.MemberID, ClusterID: log.ClusterID}
 	r := request{
-		Member: log.MemberID, ApplyVersion: announce.ApplyVersion, LastIndex: log.LastIndex, Lineage: place.Describe(),
+		Member: log.MemberID, ApplyVersion: version.Apply, LastIndex: log.LastIndex, Lineage: place.Describe(),
 	}
 	if err := c.checkOffer(ctx, log, url, r); err != nil {
 		return got, err

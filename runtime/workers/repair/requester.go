@@ -10,13 +10,16 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
+	"sluice/internal/version"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/worker"
 )
 
-// ErrRestart means that the member has stopped so that its next start can repair its database.
+// ErrRestart means that the member has stopped so that its next start can repair its database. Under
+// --initial-cluster-state=auto, it also follows if the cluster has lost its first state before passing it on.
 var ErrRestart = errors.New("the member must restart to repair its database")
 
 // RequesterConfig connects a Requester to its member.
@@ -85,7 +88,7 @@ func (r *Requester) request(ctx context.Context) error {
 	if err := checkFirst(r.cfg.SnapDir); err != nil {
 		return err
 	}
-	body := request{Member: r.env.ID, ApplyVersion: announce.ApplyVersion}.encode()
+	body := request{Member: r.env.ID, ApplyVersion: version.Apply}.encode()
 	if err := r.findDonor(ctx, body); err != nil {
 		return err
 	}
@@ -110,7 +113,7 @@ func (r *Requester) findDonor(ctx context.Context, body []byte) error {
 		if err == nil {
 			return nil
 		}
-		refusals = append(refusals, fmt.Errorf("member %s: %w", peercall.Hex(m.ID), err))
+		refusals = append(refusals, fmt.Errorf("member %s: %w", text.Hex(m.ID), err))
 	}
 	return errors.Join(refusals...)
 }

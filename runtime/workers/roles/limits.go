@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
 	"sluice/stages/apply/members"
 )
 
@@ -42,7 +42,7 @@ func (c *Controller) compareLimits() {
 			differing[m.ID] = status.LearnersMax
 			if !differed || last != status.LearnersMax {
 				c.env.Log.Warn("--max-learners differs from a peer's; set the same value on all members",
-					zap.Int("max-learners", own), zap.String("remote-peer-id", peercall.Hex(m.ID)),
+					zap.Int("max-learners", own), zap.String("remote-peer-id", text.Hex(m.ID)),
 					zap.Int("remote-max-learners", status.LearnersMax))
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/periodic"
 	"sluice/internal/sleep"
+	"sluice/internal/text"
 	"sluice/mailbox"
 	"sluice/runtime/address"
 	"sluice/runtime/peercall"
@@ -247,7 +248,7 @@ func (c *Controller) propose(ctx context.Context, p Proposal) {
 		c.cfg.Changes.WithLabelValues(string(d.action)).Inc()
 		c.cfg.Audit(string(d.action), d.member)
 		c.env.Log.Info("proposed an automatic membership change", zap.String("action", string(d.action)),
-			zap.String("member-id", peercall.Hex(d.member)), zap.String("reason", d.reason))
+			zap.String("member-id", text.Hex(d.member)), zap.String("reason", d.reason))
 		if d.action == removeEmptied && sleep.For(ctx, c.env.Heartbeat) { // the addition need not wait for a whole period
 			c.cfg.Arrived.Notify()
 		}
@@ -258,7 +259,7 @@ func (c *Controller) propose(ctx context.Context, p Proposal) {
 func (c *Controller) wait(d decision) {
 	if d != c.waiting && d.member != 0 {
 		c.env.Log.Warn("postponed an automatic membership change",
-			zap.String("member-id", peercall.Hex(d.member)), zap.String("reason", d.reason))
+			zap.String("member-id", text.Hex(d.member)), zap.String("reason", d.reason))
 	}
 	c.waiting = d
 }

@@ -9,7 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/progress"
-	"sluice/runtime/peercall"
+	"sluice/internal/text"
+	"sluice/internal/version"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
 	"sluice/stages/apply"
@@ -120,9 +121,9 @@ func decode(encoded []byte, local uint64) (m message, err error) {
 	case err != nil:
 		return m, fmt.Errorf("decode scrub message: %w", err)
 	case m.To != local:
-		return m, fmt.Errorf("scrub message is for member %s", peercall.Hex(m.To))
-	case m.Version != announce.ApplyVersion:
-		return m, fmt.Errorf("scrub message has apply version %d, want %d", m.Version, announce.ApplyVersion)
+		return m, fmt.Errorf("scrub message is for member %s", text.Hex(m.To))
+	case m.Version != version.Apply:
+		return m, fmt.Errorf("scrub message has apply version %d, want %d", m.Version, version.Apply)
 	case m.Announce != nil && (m.Announce.Token == 0 || m.Announce.Bytes < 1 || m.Announce.Start.Revision < 0):
 		return m, errors.New("scrub message announces an invalid round")
 	}
@@ -140,7 +141,7 @@ func (n *Node) situation(now time.Time) *situation {
 		s.precautionary, s.repaired = marker.Precautionary(), marker.Reason == fence.Repaired
 	}
 	for _, m := range table.List() {
-		if status, ok := n.cfg.Board.Peer(m.ID); ok && status.ApplyVersion == announce.ApplyVersion {
+		if status, ok := n.cfg.Board.Peer(m.ID); ok && status.ApplyVersion == version.Apply {
 			s.announced = append(s.announced, m.ID)
 		} else if ok || n.cfg.Connected(m.ID) {
 			s.mixed = true
@@ -202,7 +203,7 @@ func (n *Node) lift() error {
 
 func (n *Node) deliver(now time.Time, messages []message) {
 	for _, m := range messages {
-		m.Version = announce.ApplyVersion
+		m.Version = version.Apply
 		if m.To == n.id {
 			defer n.receive(now, m) // last, so that its consequences do not overtake the other messages
 			continue
@@ -253,20 +254,20 @@ func (n *Node) record(out effects) {
 // describe returns one line for each report.
 func describe(v *verdict, j judgement) (lines []string) {
 	for i := range v.Reports {
-		var text string
+		var outcome string
 		switch r := &v.Reports[i]; {
 		case r.Abstained != "":
-			text = "abstained: " + r.Abstained
+			outcome = "abstained: " + r.Abstained
 		case r.Fault != "":
-			text = "is damaged: " + r.Fault
+			outcome = "is damaged: " + r.Fault
 		case j.confirms(r):
-			text = "agrees with the majority"
+			outcome = "agrees with the majority"
 		case j.majority != nil:
-			text = "differs from the majority: " + difference(r, j.majority)
+			outcome = "differs from the majority: " + difference(r, j.majority)
 		default:
-			text = fmt.Sprintf("reports %+v %+v", r.Digest, r.Membership)
+			outcome = fmt.Sprintf("reports %+v %+v", r.Digest, r.Membership)
 		}
-		lines = append(lines, peercall.Hex(v.Reports[i].Member)+" "+text)
+		lines = append(lines, text.Hex(v.Reports[i].Member)+" "+outcome)
 	}
 	return lines
 }

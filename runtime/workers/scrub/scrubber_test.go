@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/workers/announce"
+	"sluice/internal/version"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
 )
@@ -62,7 +62,7 @@ func TestOnlyTheLatestAnnouncedRoundHoldsAView(t *testing.T) {
 }
 
 func versioned(message string) []byte {
-	return []byte(strings.ReplaceAll(message, "V", strconv.Itoa(announce.ApplyVersion)))
+	return []byte(strings.ReplaceAll(message, "V", strconv.Itoa(version.Apply)))
 }
 
 func TestInvalidAndExcessMessagesAreRefused(t *testing.T) {

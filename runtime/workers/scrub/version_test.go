@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/version"
 	"sluice/mailbox"
-	"sluice/runtime/workers/announce"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
@@ -105,7 +105,7 @@ func TestApplyVersionChangesWithTheEffectOfEntries(t *testing.T) {
 			next = r.Digest.Next
 		}
 	}
-	if got := fmt.Sprintf("%.8x", hash.Sum(nil)); got != effectDigests[announce.ApplyVersion] {
+	if got := fmt.Sprintf("%.8x", hash.Sum(nil)); got != effectDigests[version.Apply] {
 		t.Errorf("the effect of an entry, or its digest, has changed: increase version.Apply and add %q "+
 			"to effectDigests. Otherwise older members would fence upgraded ones.", got)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
@@ -90,7 +91,7 @@ func (g *Guard) setAlarm(ctx context.Context, vs voters) error {
 	if needed {
 		var low []string
 		for _, id := range vs.low() {
-			low = append(low, peercall.Hex(id))
+			low = append(low, text.Hex(id))
 		}
 		g.env.Log.Warn("too few voters have free disk space; raising the NOSPACE alarm",
 			zap.Strings("low-member-ids", low), g.cfg.Usage.Largest())

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/mailbox"
-	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -61,10 +61,10 @@ func (p *Publisher) Run(ctx context.Context) error {
 		switch {
 		case err == nil && result.Err == nil:
 			p.env.Log.Info("published local member to cluster through raft",
-				zap.String("local-member-id", peercall.Hex(p.env.ID)),
+				zap.String("local-member-id", text.Hex(p.env.ID)),
 				zap.String("local-member-attributes",
 					fmt.Sprintf("{Name:%s ClientURLs:%v}", p.cfg.Name, p.cfg.ClientURLs)),
-				zap.String("cluster-id", peercall.Hex(p.cfg.ClusterID)),
+				zap.String("cluster-id", text.Hex(p.cfg.ClusterID)),
 				zap.Duration("publish-timeout", p.env.RequestTimeout))
 			if len(p.cfg.Store.Tables().Members.List()) == 1 { // no peers to wait for: decide before clients arrive
 				if err := p.cfg.DecideVersion(ctx); err != nil {
@@ -84,7 +84,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 		if time.Since(warned) >= p.env.RequestTimeout {
 			warned = time.Now()
 			p.env.Log.Warn("failed to publish local member to cluster through raft",
-				zap.String("local-member-id", peercall.Hex(p.env.ID)), zap.Error(err))
+				zap.String("local-member-id", text.Hex(p.env.ID)), zap.Error(err))
 		}
 		if worker.Sleep(ctx, p.env, p.env.Heartbeat) != nil { // proposals fail at once if the leader is unreachable
 			return ctx.Err()

@@ -3,6 +3,7 @@ package doctor
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -11,7 +12,7 @@ import (
 
 	"sluice/internal/help"
 	"sluice/internal/text"
-	"sluice/runtime"
+	"sluice/runtime/offline/doctor"
 	"sluice/server/internal/adminclient"
 )
 
@@ -54,24 +55,27 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	if err != nil {
 		return fail(fmt.Errorf("%w; see sluice doctor --help", err))
 	}
-	diagnose := runtime.Diagnose
-	if o.output == adminclient.JSON {
-		diagnose = runtime.DiagnoseJSON
-	}
-	report, sound, err := diagnose(ctx, o.dataDir, o.walDir)
-	if o.output != adminclient.JSON {
-		report = text.PrintableLines(report) // it names members
-	}
+	report, err := doctor.Examine(ctx, o.dataDir, o.walDir)
 	if err == nil {
-		_, err = io.WriteString(stdout, report)
+		err = write(stdout, report, o.output)
 	}
 	switch {
 	case err != nil:
 		return fail(err)
-	case !sound:
+	case !report.Sound():
 		return exitDamaged
 	}
 	return exitSound
+}
+
+func write(w io.Writer, report doctor.Report, output adminclient.Output) error {
+	if output == adminclient.JSON {
+		encoder := json.NewEncoder(w)
+		encoder.SetIndent("", "  ")
+		return encoder.Encode(report)
+	}
+	_, err := io.WriteString(w, text.PrintableLines(report.String())) // it names members
+	return err
 }
 
 type options struct {

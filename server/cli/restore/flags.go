@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
 	"sluice/internal/help"
-	"sluice/runtime"
 	"sluice/runtime/address"
+	"sluice/runtime/offline/restore"
 	"sluice/server/cli/archive"
 )
 
@@ -47,7 +47,7 @@ The exit status is 0 on success, 1 if the restore failed and 2 for invalid argum
 
 // options are the flags of etcdutl snapshot restore, and those for an archive.
 type options struct {
-	runtime.RestoreConfig
+	restore.Config
 	peerURLs      string
 	markCompacted bool
 	mappingBytes  uint64
@@ -87,7 +87,7 @@ func helpPage() help.Page {
 	return help.Page{Text: introduction, Flags: help.OfPFlags(new(options).flags())}
 }
 
-func parse(args []string) (runtime.RestoreConfig, error) {
+func parse(args []string) (restore.Config, error) {
 	var o options
 	f := o.flags()
 	err := f.Parse(args)
@@ -105,7 +105,7 @@ func parse(args []string) (runtime.RestoreConfig, error) {
 		err = cmp.Or(o.resolveBump(f), o.resolveCluster(), o.resolveSource(f, f.Arg(0)))
 	}
 	o.DataDir, o.MappingBytes = cmp.Or(o.DataDir, o.Name+".etcd"), int(o.mappingBytes)
-	return o.RestoreConfig, err
+	return o.Config, err
 }
 
 // resolveSource tells a file from an archive, and validates the target.

@@ -17,7 +17,7 @@ import (
 
 	"sluice/internal/help"
 	"sluice/internal/text"
-	"sluice/runtime"
+	"sluice/runtime/offline/restore"
 )
 
 // The command's name and its line in the usage text.
@@ -54,7 +54,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	defer signal.Stop(pipe)
 	context.AfterFunc(ctx, stop) // a second signal ends the process
 	cfg.Progress = (&progress{out: stderr, now: time.Now}).report
-	result, err := runtime.Restore(ctx, cfg)
+	result, err := restore.Run(ctx, cfg)
 	if errors.Is(err, context.Canceled) {
 		err = errors.New("interrupted; nothing was restored")
 	}
@@ -66,7 +66,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-func summary(cfg runtime.RestoreConfig, r runtime.RestoreResult) string {
+func summary(cfg restore.Config, r restore.Result) string {
 	out := fmt.Sprintf("Restored revision %d to %s as member %x of the new cluster %x.\n",
 		r.BackupRevision, text.Printable(cfg.DataDir), r.MemberID, r.ClusterID)
 	source := "file"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sluice/runtime"
+	"sluice/runtime/offline/restore"
 )
 
 // memberFlags describe the restored member instead of the source.
@@ -32,10 +32,10 @@ func isKeyword(source, keyword string) bool {
 
 // ParseSource reads --initial-restore and --initial-restore-flags. Double quotes in flags protect spaces.
 // endpoint and credentials are the defaults for an archive. For latest, the result has neither a file nor a URL.
-func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreConfig, error) {
+func ParseSource(source, flags, endpoint, credentials string) (restore.Config, error) {
 	latest := IsLatest(source)
 	if _, err := os.Stat(source); err != nil && !latest && !strings.Contains(source, "://") {
-		return runtime.RestoreConfig{}, err
+		return restore.Config{}, err
 	}
 	var o options
 	f := o.flags()
@@ -56,12 +56,12 @@ func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreCo
 		err = fmt.Errorf("unexpected argument %q; put a value with spaces in double quotes", f.Arg(0))
 	}
 	if err = cmp.Or(err, o.resolveBump(f), o.resolveSource(f, source)); err != nil {
-		return runtime.RestoreConfig{}, fmt.Errorf("--initial-restore-flags: %w", err)
+		return restore.Config{}, fmt.Errorf("--initial-restore-flags: %w", err)
 	}
 	if latest {
 		o.File = ""
 	}
-	return o.RestoreConfig, nil
+	return o.Config, nil
 }
 
 var word = regexp.MustCompile(`([^\s"]|"[^"]*")+`)

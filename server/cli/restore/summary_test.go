@@ -5,16 +5,16 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime"
 	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/offline/restore"
 )
 
 func TestOnlyAStateThatWasNotChosenByRevisionHasATime(t *testing.T) {
 	archived := replay.Result{History: "h"}
 	archived.Time = time.Unix(1e9, 0)
 	for revision, want := range map[int64]string{0: archived.Stamp(), 4: "revision 4"} {
-		cfg := runtime.RestoreConfig{Target: replay.Target{Revision: revision}}
-		got := summary(cfg, runtime.RestoreResult{BackupRevision: 4, Archived: archived})
+		cfg := restore.Config{Target: replay.Target{Revision: revision}}
+		got := summary(cfg, restore.Result{BackupRevision: 4, Archived: archived})
 		if !strings.Contains(got, "history h at "+want+".") {
 			t.Errorf("with --to-revision=%d: %s", revision, got)
 		}

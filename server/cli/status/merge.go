@@ -107,7 +107,7 @@ func (r response) separateFrom(other response) bool {
 // addOwn replaces what the shown cluster has heard from r's member with that member's own list. It is there even if
 // the peers cannot reach the member, and it may name keys.
 func (r response) addOwn(list []condition.Condition, shown *statuspage.Cluster) []condition.Condition {
-	same := func(f statuspage.Finding) func(condition.Condition) bool {
+	same := func(f findings.Finding) func(condition.Condition) bool {
 		return func(c condition.Condition) bool {
 			return c.Kind == f.Kind && strings.TrimSuffix(c.Text, " "+findings.DiskRisk) == f.Text
 		}
@@ -125,7 +125,7 @@ func (r response) addOwn(list []condition.Condition, shown *statuspage.Cluster) 
 		if slices.ContainsFunc(list, same(f)) {
 			continue
 		}
-		if slices.ContainsFunc(shown.Findings, func(s statuspage.Finding) bool { // only the cluster's view shows the risk
+		if slices.ContainsFunc(shown.Findings, func(s findings.Finding) bool { // only the cluster's view shows the risk
 			return s.Member == f.Member && s.Kind == f.Kind && s.Runbook == f.Runbook &&
 				strings.HasSuffix(s.Text, findings.DiskRisk)
 		}) {
@@ -143,7 +143,7 @@ func memberOf(c *statuspage.Cluster, id string) *statuspage.Member {
 	return nil
 }
 
-func conditionsOf(c *statuspage.Cluster, id string) []statuspage.Finding {
+func conditionsOf(c *statuspage.Cluster, id string) []findings.Finding {
 	if m := memberOf(c, id); m != nil && m.Figures != nil {
 		return m.Figures.Conditions
 	}

@@ -126,7 +126,7 @@ func databaseTable(members []statuspage.Member) string {
 		if m.Figures == nil || m.Reach != statuspage.Live {
 			continue
 		}
-		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &statuspage.Capacity{})
+		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &findings.Capacity{})
 		if store.Quota > 0 {
 			quota, share = findings.Bytes(store.Quota), findings.Percent(float64(store.Size)/float64(store.Quota))
 		}
@@ -204,7 +204,7 @@ func quotaTable(c *statuspage.Cluster) string {
 
 // tracesText says what share of its traces each member has exported, unless a finding does. Their numbers can differ,
 // because the member reads its counters for each.
-func tracesText(members []statuspage.Member, found []statuspage.Finding) (out string) {
+func tracesText(members []statuspage.Member, found []findings.Finding) (out string) {
 	for _, m := range members {
 		if m.Figures == nil || m.Figures.Features == nil {
 			continue
@@ -212,7 +212,7 @@ func tracesText(members []statuspage.Member, found []statuspage.Finding) (out st
 		// Without one of these faults, a finding about telemetry is about the lost traces.
 		features := m.Figures.Features
 		reported := !features.ExportFailing && !features.LogDropping && slices.ContainsFunc(found,
-			func(f statuspage.Finding) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
+			func(f findings.Finding) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
 		if !reported && features.Traces != "" {
 			out += paragraph("", "  ", name(m)+" "+features.Traces)
 		}

@@ -13,6 +13,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/admin"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
@@ -59,7 +60,7 @@ func (s *source) close() {
 // works, that is the only finding.
 func (s *source) fetch(ctx context.Context) *statuspage.Cluster {
 	c := merge(s.askAll(ctx))
-	if slices.ContainsFunc(c.Findings, func(f statuspage.Finding) bool { return f.Kind == condition.OtherCluster }) {
+	if slices.ContainsFunc(c.Findings, func(f findings.Finding) bool { return f.Kind == condition.OtherCluster }) {
 		return merge(s.askAll(ctx)) // a restart or a new member between two responses looks like a copy
 	}
 	return c
@@ -73,7 +74,7 @@ var errTooLate = errors.New("it has not responded, although another endpoint has
 
 func missesAMember(c *statuspage.Cluster) bool {
 	return c.Leader != "" &&
-		slices.ContainsFunc(c.Findings, func(f statuspage.Finding) bool { return f.Kind == condition.Unreachable })
+		slices.ContainsFunc(c.Findings, func(f findings.Finding) bool { return f.Kind == condition.Unreachable })
 }
 
 func (s *source) askAll(ctx context.Context) []response {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sluice/server/admin"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
@@ -22,7 +23,7 @@ func view(self string, instances ...string) admin.Cluster {
 		id := string(rune('1' + i))
 		r.Tuning[id] = &statuspage.Tuning{Instance: instance}
 		r.Cluster.Members = append(r.Cluster.Members, statuspage.Member{
-			ID: id, Reach: statuspage.Live, Figures: &statuspage.Figures{Conditions: []statuspage.Finding{}},
+			ID: id, Reach: statuspage.Live, Figures: &statuspage.Figures{Conditions: []findings.Finding{}},
 		})
 	}
 	return admin.Cluster{Report: r}
@@ -75,7 +76,9 @@ func TestEveryEndpointIsJudged(t *testing.T) {
 func TestAMembersOwnEndpointAddsItsKeyNames(t *testing.T) {
 	told := func(self, text string) string {
 		c := view(self, "a", "b")
-		c.Cluster.Members[1].Figures.Conditions = []statuspage.Finding{{Level: "bad", Kind: "new", Member: "2", Text: text}}
+		c.Cluster.Members[1].Figures.Conditions = []findings.Finding{
+			{Level: "bad", Kind: "new", Member: "2", Text: text},
+		}
 		return reporter(t, func() admin.Cluster { return c })
 	}
 	code, out := run(t.Context(), "--endpoint", told("1", "Damage.")+","+told("2", "Damage. Key k."))

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"sluice/server/admin"
+	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit/slow"
 )
@@ -59,7 +60,7 @@ func TestNamesCannotControlTheTerminal(t *testing.T) {
 	url := member(t, func() *statuspage.Cluster {
 		c := single(name)
 		c.Members[0].ClientURL, c.Members[0].Version = name, name
-		c.Members[0].Figures.AlarmMembers = []statuspage.Alarm{{Type: "NOSPACE", Member: "1"}}
+		c.Members[0].Figures.AlarmMembers = []findings.Alarm{{Type: "NOSPACE", Member: "1"}}
 		return c
 	})
 	for _, form := range []string{"table", "json"} {

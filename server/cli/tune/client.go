@@ -13,9 +13,6 @@ import (
 	"sluice/server/internal/adminclient"
 )
 
-// ErrUnsupported is wrapped by the errors for a member that is etcd, or a Sluice too old for the request.
-var ErrUnsupported = adminclient.ErrUnsupported
-
 // Target says how to reach a cluster.
 type Target struct {
 	// Endpoints are client URLs. The first that supports a request serves it. One without a scheme uses https if TLS

@@ -94,7 +94,7 @@ func (c *Client) routeTo(m *statuspage.Member, cluster *admin.Cluster) (*admincl
 	case cluster.Tuning[m.ID] != nil:
 		tuning = cluster.Tuning[m.ID]
 	case m.Reach == statuspage.Foreign:
-		return nil, fmt.Errorf("it is not connected, or tuning is %w", ErrUnsupported)
+		return nil, fmt.Errorf("it is not connected, or tuning is %w", adminclient.ErrUnsupported)
 	case m.Reach != statuspage.Live:
 		return nil, fmt.Errorf("it is down or cut off from the cluster (%s)", m.Why)
 	}
@@ -185,7 +185,7 @@ func (m *Member) change(ctx context.Context, changes, expected map[string]string
 	case err != nil:
 		return nil, err
 	case save && !response.Saved:
-		return nil, fmt.Errorf("changed, but not saved: --save is %w", ErrUnsupported)
+		return nil, fmt.Errorf("changed, but not saved: --save is %w", adminclient.ErrUnsupported)
 	}
 	return response.Settings, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
+	"sluice/server/internal/adminclient"
 )
 
 // rulesSetting holds the quotas, weights and rate limits.
@@ -38,7 +39,7 @@ func (o *options) newPlan(before []settings.Value) (*plan, error) {
 		return nil, unchanged(err)
 	}
 	if o.forget && !reportsRestart(before) {
-		return nil, unchanged(fmt.Errorf("--forget is %w", ErrUnsupported))
+		return nil, unchanged(fmt.Errorf("--forget is %w", adminclient.ErrUnsupported))
 	}
 	return p, check(before, p.changes)
 }

@@ -8,9 +8,6 @@ import (
 	"sluice/server/diagnosis/advice"
 )
 
-// Advice names a cluster's bottleneck, with the evidence and the command to run.
-type Advice = advice.Advice
-
 // Tuning is what a member reports for the advice and for sluice tune --cluster.
 type Tuning struct {
 	Instance string            `json:"instance"`           // identifies the process; see admin.Instance
@@ -86,7 +83,7 @@ type Report struct {
 
 // Advise judges the interval since an earlier report of the same cluster, or the last minute if since is the zero
 // Report. The result has no command.
-func (r Report) Advise(since Report) Advice {
+func (r Report) Advise(since Report) advice.Advice {
 	a := advice.Advise(r.members(since), r.Cluster.Leader != "").WithCapacity(r.Cluster.Findings)
 	a.SlowestTrace = r.slowestTrace(since)
 	return a
@@ -139,7 +136,7 @@ func mainSender(clients []Client) (host, user string) {
 
 // WithCommands returns a with the commands that make its change. If sluice tune with clusterFlags reaches every member,
 // that is one command. Otherwise each member gets a command to run on its own machine.
-func (r Report) WithCommands(a Advice, clusterFlags []string, reaches func(*Tuning) bool) Advice {
+func (r Report) WithCommands(a advice.Advice, clusterFlags []string, reaches func(*Tuning) bool) advice.Advice {
 	var members []advice.Location
 	all := true
 	for _, m := range r.Cluster.Members {
@@ -156,7 +153,7 @@ func (r Report) WithCommands(a Advice, clusterFlags []string, reaches func(*Tuni
 }
 
 // pageAdvice returns the advice for the last minute, with commands.
-func (p *Pipeline) pageAdvice(r Report) Advice {
+func (p *Pipeline) pageAdvice(r Report) advice.Advice {
 	var flags []string
 	if p.cfg.TuneFlags != nil {
 		flags = p.cfg.TuneFlags()

@@ -7,9 +7,6 @@ import (
 	"sluice/server/diagnosis/findings"
 )
 
-// Capacity is a member's outlook on its space: growth, time until the quota, compaction and volumes.
-type Capacity = findings.Capacity
-
 // growth follows this member's database.
 type growth struct {
 	mu       sync.Mutex // guards below: Run and requests both observe
@@ -18,7 +15,7 @@ type growth struct {
 }
 
 // capacity records the database's state and returns the outlook.
-func (p *Pipeline) capacity(st State) *Capacity {
+func (p *Pipeline) capacity(st State) *findings.Capacity {
 	g := &p.growth
 	g.mu.Lock()
 	defer g.mu.Unlock()

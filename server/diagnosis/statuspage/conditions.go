@@ -8,7 +8,7 @@ import (
 )
 
 // conditions returns this member's lists: what its components report, and what the meters in f show.
-func (p *Pipeline) conditions(f *Figures) (found, notices []Finding) {
+func (p *Pipeline) conditions(f *Figures) (found, notices []findings.Finding) {
 	name := ""
 	for _, k := range p.cfg.Members() {
 		if k.ID == p.cfg.Self {
@@ -23,19 +23,19 @@ func (p *Pipeline) conditions(f *Figures) (found, notices []Finding) {
 	list = append(list, f.assessable().Conditions(leader == p.cfg.Self)...)
 	const samples = int(longWindow / sampleEvery)
 	list = append(list, findings.SlowCalls(p.history.calls(samples), p.history.calls(samples/2))...)
-	found = []Finding{}
+	found = []findings.Finding{}
 	for _, c := range condition.About(hex(p.cfg.Self), name, list...) {
 		if c.Kind == condition.Notice {
-			notices = append(notices, Finding(c))
+			notices = append(notices, findings.Finding(c))
 		} else {
-			found = append(found, Finding(c))
+			found = append(found, findings.Finding(c))
 		}
 	}
 	return found, notices
 }
 
 // localFindings returns the findings that this member has without asking its peers, so that no scrape waits for them.
-func (p *Pipeline) localFindings() []Finding {
+func (p *Pipeline) localFindings() []findings.Finding {
 	c := p.outline()
 	for _, k := range p.cfg.Members() {
 		m := k.member(Foreign) // as for etcd, only the connection and the announced health count

@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/server/diagnosis/findings"
 	"sluice/tests/testkit/bubble"
 	"sluice/tracing/metrics"
 )
 
-func kinds(found []Finding) (list []string) {
+func kinds(found []findings.Finding) (list []string) {
 	for _, f := range found {
 		list = append(list, string(f.Kind))
 	}
@@ -53,7 +54,7 @@ func TestConditionsReachPeersUnchangedEvenIfTheirKindIsUnknown(t *testing.T) {
 			return w.Body.Bytes(), nil
 		}
 	})
-	want := []Finding{{
+	want := []findings.Finding{{
 		Level: "bad", Kind: "future", Member: "3", Text: "a has news.", Commands: []string{"act"},
 		Runbook: "docs/runbooks.md#news",
 	}}
@@ -94,7 +95,7 @@ func TestTheGaugeFollowsTheFindingsWithoutAskingPeers(t *testing.T) {
 func TestMemberWithoutAListIsJudgedByItsAnnouncedHealth(t *testing.T) {
 	health := &MemberHealth{State: "healthy"}
 	c := Cluster{Self: "1", Leader: "1", Members: []Member{
-		{ID: "1", Reach: Live, Figures: &Figures{Conditions: []Finding{}}},
+		{ID: "1", Reach: Live, Figures: &Figures{Conditions: []findings.Finding{}}},
 		{ID: "2", Reach: Live, Figures: &Figures{}, Health: health},
 	}}
 	if found, _ := c.Assess(); len(found) > 0 {

@@ -5,6 +5,7 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/steps"
+	"sluice/server/diagnosis/advice"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/memory"
 	"sluice/tracing"
@@ -12,20 +13,20 @@ import (
 
 // Cluster is what /pipeline.json answers.
 type Cluster struct {
-	At      time.Time `json:"at"`
-	ID      string    `json:"cluster"`
-	Self    string    `json:"self"`   // the member that answers
-	Leader  string    `json:"leader"` // as that one knows it, empty for none
-	Term    uint64    `json:"term"`
-	Members []Member  `json:"members"`          // this one first, then by name
-	Advice  *Advice   `json:"advice,omitempty"` // from the last minute
-	Health  *Health   `json:"health,omitempty"`
+	At      time.Time      `json:"at"`
+	ID      string         `json:"cluster"`
+	Self    string         `json:"self"`   // the member that answers
+	Leader  string         `json:"leader"` // as that one knows it, empty for none
+	Term    uint64         `json:"term"`
+	Members []Member       `json:"members"`          // this one first, then by name
+	Advice  *advice.Advice `json:"advice,omitempty"` // from the last minute
+	Health  *Health        `json:"health,omitempty"`
 
-	Findings []Finding `json:"findings"`          // the most serious first; nil from a member up to 0.2.0
-	Summary  string    `json:"summary,omitempty"` // of the load, if there are no findings
+	Findings []findings.Finding `json:"findings"`          // the most serious first; nil from a member up to 0.2.0
+	Summary  string             `json:"summary,omitempty"` // of the load, if there are no findings
 	// Notices are events of the last day that need no repair, such as the replacement of a member.
-	Notices []Finding `json:"notices,omitempty"`
-	Calls   *Calls    `json:"calls,omitempty"` // nil from an older member
+	Notices []findings.Finding `json:"notices,omitempty"`
+	Calls   *Calls             `json:"calls,omitempty"` // nil from an older member
 
 	// Older members do not report these.
 	Headline    string         `json:"headline,omitempty"`     // one sentence, if there are no findings
@@ -101,12 +102,12 @@ type Figures struct {
 	Slow      []tracing.Record `json:"slow"`    // the newest first
 	Alarms    []string         `json:"alarms,omitempty"`
 	Stalled   string           `json:"stalled,omitempty"` // why this member should not be asked now
-	Memory    *Memory          `json:"memory,omitempty"`  // likewise
+	Memory    *memory.Usage    `json:"memory,omitempty"`  // likewise
 
 	// Older members do not report these.
-	Build        string    `json:"build,omitempty"` // the version with its commit, as in Member.Version
-	AlarmMembers []Alarm   `json:"alarm_members,omitempty"`
-	Capacity     *Capacity `json:"capacity,omitempty"`
+	Build        string             `json:"build,omitempty"` // the version with its commit, as in Member.Version
+	AlarmMembers []findings.Alarm   `json:"alarm_members,omitempty"`
+	Capacity     *findings.Capacity `json:"capacity,omitempty"`
 
 	// Load is the unary calls within Window, apart from locks and elections. Latencies counts them since the member's
 	// start: element i has those that took less than 2^i microseconds and are in no earlier element.
@@ -116,13 +117,10 @@ type Figures struct {
 	Features *findings.Features `json:"features,omitempty"`
 
 	// Conditions are what the member has found about itself. They are nil from an older member.
-	Conditions []Finding `json:"conditions"`
+	Conditions []findings.Finding `json:"conditions"`
 	// Notices are apart, because older members and commands would take them for faults.
-	Notices []Finding `json:"notices,omitempty"`
+	Notices []findings.Finding `json:"notices,omitempty"`
 }
-
-// Memory is a member's memory limit and its use by owner.
-type Memory = memory.Usage
 
 // Raft is how far a member is.
 type Raft struct {

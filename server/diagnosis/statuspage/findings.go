@@ -9,14 +9,8 @@ import (
 	"sluice/server/diagnosis/findings"
 )
 
-// Finding is one thing in a cluster that needs attention.
-type Finding = findings.Finding
-
-// Alarm is one raised alarm, with its member.
-type Alarm = findings.Alarm
-
 // Assess returns the findings, the most serious first, and a summary of the load if there are none.
-func (c *Cluster) Assess() (found []Finding, summary string) {
+func (c *Cluster) Assess() (found []findings.Finding, summary string) {
 	in := findings.Cluster{HasLeader: c.Leader != ""}
 	if c.Calls != nil {
 		in.Calls = c.Calls.Record

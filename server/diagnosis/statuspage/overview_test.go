@@ -6,6 +6,7 @@ import (
 
 	"sluice/internal/steps"
 	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/findings"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 )
@@ -43,13 +44,14 @@ func TestMeanRequestLeavesOutOldFigures(t *testing.T) {
 
 func TestHeadlineIsOneSentence(t *testing.T) {
 	const load = "1.5k writes and 2 reads per second."
-	disk := &Advice{Bottleneck: advice.Disk, Headline: "The disk of m1 is the limit."}
-	idle, clients := &Advice{Bottleneck: advice.Idle, Summary: "No."}, &Advice{Bottleneck: advice.Clients, Summary: "No."}
+	disk := &advice.Advice{Bottleneck: advice.Disk, Headline: "The disk of m1 is the limit."}
+	idle := &advice.Advice{Bottleneck: advice.Idle, Summary: "No."}
+	clients := &advice.Advice{Bottleneck: advice.Clients, Summary: "No."}
 	for want, c := range map[string]Cluster{
 		"The disk of m1 is the limit.": {Advice: disk, Summary: load},
 		load:                           {Advice: clients, Summary: load + " Calls in the last 60 s: 9."},
 		"The cluster is idle.":         {Advice: idle, Summary: "The cluster is idle."},
-		"":                             {Advice: disk, Findings: []Finding{{Text: "There is no leader."}}},
+		"":                             {Advice: disk, Findings: []findings.Finding{{Text: "There is no leader."}}},
 	} {
 		if got := c.headline(); got != want {
 			t.Errorf("the headline is %q, want %q", got, want)

@@ -16,6 +16,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/diagnosis/advice"
 	"sluice/server/diagnosis/findings"
+	"sluice/server/internal/memory"
 	"sluice/server/internal/privilege/hide"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
@@ -55,13 +56,13 @@ type Known struct {
 type State struct {
 	Raft    Raft
 	Store   Store
-	Memory  *Memory
+	Memory  *memory.Usage
 	Alarms  []string
 	Stalled string
 	Clients []Client
 	Slow    []tracing.Record
 
-	AlarmMembers    []Alarm // Alarms with their members
+	AlarmMembers    []findings.Alarm // Alarms with their members
 	CompactRevision int64
 	AutoCompaction  bool   // this member compacts while it leads
 	LowVolume       string // describes a volume that is down to its reserve
@@ -191,7 +192,7 @@ func (p *Pipeline) figuresWithKeys() *Figures {
 	f := p.measure()
 	f.Conditions, f.Notices = p.conditions(f)
 	for i, c := range f.Conditions {
-		f.Conditions[i] = Finding(condition.Condition(c).Reveal())
+		f.Conditions[i] = findings.Finding(condition.Condition(c).Reveal())
 	}
 	return f
 }

@@ -12,7 +12,9 @@ import (
 	"slices"
 
 	"sluice/internal/connflags"
+	"sluice/internal/datadir"
 	"sluice/server/admin"
+	"sluice/server/internal/adminsocket"
 )
 
 // Target says how to reach a cluster. tune.Target documents the first group of fields.
@@ -52,8 +54,8 @@ func New(t Target) (*Client, error) {
 		c.Entry = append(c.Entry, r)
 	}
 	if len(c.Entry) == 0 {
-		r := c.SocketRoute(filepath.Join(t.DataDir, admin.SocketName),
-			func(ctx context.Context) (net.Conn, error) { return admin.Dial(ctx, t.DataDir) })
+		r := c.SocketRoute(filepath.Join(t.DataDir, datadir.AdminLink),
+			func(ctx context.Context) (net.Conn, error) { return adminsocket.Dial(ctx, t.DataDir) })
 		r.dataDir = &t.DataDir
 		c.Entry = []*Route{r}
 	}

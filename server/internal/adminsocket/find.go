@@ -18,9 +18,6 @@ import (
 	"sluice/internal/durable/smallfile"
 )
 
-// Name is the name of the link in the data directory, and of the socket in a runtime directory.
-const Name = datadir.AdminLink
-
 // pathFile returns the file that holds the socket's path.
 func pathFile(dataDir string) string {
 	return filepath.Join(dataDir, "member", datadir.AdminSocketPath)
@@ -46,7 +43,7 @@ func Dial(ctx context.Context, dataDir string) (net.Conn, error) {
 // locate returns the socket's path and the link or file that names it. The link comes first: older releases keep only
 // that up to date.
 func locate(dataDir string) (path string, reference fs.FileInfo, err error) {
-	path = filepath.Join(dataDir, Name)
+	path = filepath.Join(dataDir, datadir.AdminLink)
 	switch reference, err = os.Lstat(path); {
 	case err == nil && reference.Mode()&fs.ModeSymlink != 0:
 		path, err = filepath.EvalSymlinks(path)
@@ -71,7 +68,7 @@ func readPathFile(file string) (string, error) {
 // IsOwn reports whether path is a socket in a private runtime directory, and this user's or root is asking. The check
 // of the names keeps a remote member from directing requests to another program's socket.
 func IsOwn(path string) bool {
-	if !filepath.IsAbs(path) || filepath.Base(path) != Name ||
+	if !filepath.IsAbs(path) || filepath.Base(path) != datadir.AdminLink ||
 		!strings.HasPrefix(filepath.Base(filepath.Dir(path)), runtimePrefix) {
 		return false
 	}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"sync"
 	"syscall"
+
+	"sluice/internal/datadir"
 )
 
 // pathMax is the longest path of a unix socket, without its final zero.
@@ -64,7 +66,7 @@ func (o Options) listen(ctx context.Context, parents []string) (net.Listener, er
 }
 
 func (o Options) listenAtPath(ctx context.Context) (net.Listener, error) {
-	if filepath.Base(o.Path) == Name && sameFile(filepath.Dir(o.Path), o.DataDir) {
+	if filepath.Base(o.Path) == datadir.AdminLink && sameFile(filepath.Dir(o.Path), o.DataDir) {
 		return bind(ctx, o.Path)
 	}
 	path, err := filepath.Abs(o.Path)
@@ -88,7 +90,7 @@ func CheckPath(path string) error {
 	return nil
 }
 
-func (o Options) link() string { return filepath.Join(o.DataDir, Name) }
+func (o Options) link() string { return filepath.Join(o.DataDir, datadir.AdminLink) }
 
 // removeIfType removes path if it has one of the given types. A missing path is not an error.
 func removeIfType(path string, types fs.FileMode) error {

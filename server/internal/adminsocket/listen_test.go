@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"sluice/internal/datadir"
 	"sluice/tests/testkit/external"
 	"sluice/tests/testkit/need"
 )
@@ -97,8 +98,8 @@ func TestSocketFallsBackToDataDirectory(t *testing.T) {
 
 func TestSweepRemovesOnlySocketsOfDeadMembers(t *testing.T) {
 	parent, unrelated := shortDir(t), shortDir(t)
-	staleSocket(t, filepath.Join(parent, runtimePrefix+"dead", Name))
-	staleSocket(t, filepath.Join(unrelated, Name))
+	staleSocket(t, filepath.Join(parent, runtimePrefix+"dead", datadir.AdminLink))
+	staleSocket(t, filepath.Join(unrelated, datadir.AdminLink))
 	check(t, os.Symlink(unrelated, filepath.Join(parent, runtimePrefix+"link")))
 	dirs := []string{shortDir(t), shortDir(t), shortDir(t), shortDir(t)}
 	var starting sync.WaitGroup
@@ -124,7 +125,7 @@ func TestExplicitPathReplacesOnlyStaleSockets(t *testing.T) {
 	t.Chdir(shortDir(t))
 	data, other := shortDir(t), shortDir(t)
 	staleSocket(t, "stale")
-	for _, path := range []string{"stale", "new/dir/socket", filepath.Join(data, Name)} {
+	for _, path := range []string{"stale", "new/dir/socket", filepath.Join(data, datadir.AdminLink)} {
 		l, err := listenAt(t.Context(), data, path)
 		check(t, err)
 		expectMode(t, path, fs.ModeSocket|0o600)
@@ -168,7 +169,7 @@ func dataDirWithMember(t *testing.T) string {
 func TestSocketWithoutLinkIsFoundThroughTheMemberDirectory(t *testing.T) {
 	for _, path := range []string{"", filepath.Join(shortDir(t), "socket")} {
 		data := dataDirWithMember(t)
-		check(t, os.Symlink("/left/by/a/crash", filepath.Join(data, Name)))
+		check(t, os.Symlink("/left/by/a/crash", filepath.Join(data, datadir.AdminLink)))
 		check(t, os.WriteFile(pathFile(data), []byte("/left/by/a/crash\n"), 0o600))
 		l, err := Options{DataDir: data, Path: path, NoLink: true}.listen(t.Context(), []string{shortDir(t)})
 		check(t, err)
@@ -206,7 +207,7 @@ func TestSocketIsFoundAfterItsLinkIsDeleted(t *testing.T) {
 	data := dataDirWithMember(t)
 	l, err := listenUnder(t.Context(), data, []string{shortDir(t)})
 	check(t, err)
-	check(t, os.Remove(filepath.Join(data, Name)))
+	check(t, os.Remove(filepath.Join(data, datadir.AdminLink)))
 	expectReachable(t, data)
 	check(t, l.Close())
 }

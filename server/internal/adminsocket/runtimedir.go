@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"sluice/internal/datadir"
 )
 
 const (
@@ -81,7 +83,7 @@ func sweep(parent string) {
 	}
 }
 
-func (d *runtimeDir) socket() string { return filepath.Join(d.lock.Name(), Name) }
+func (d *runtimeDir) socket() string { return filepath.Join(d.lock.Name(), datadir.AdminLink) }
 
 // remove deletes the socket and the directory, but no other file, and releases the lock.
 func (d *runtimeDir) remove() error {

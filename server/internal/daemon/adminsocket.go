@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/datadir"
 	"sluice/server/admin"
 	"sluice/server/internal/adminsocket"
 )
@@ -39,7 +40,7 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 		return nil
 	}
 	path := l.Addr().String()
-	if d.cfg.AdminSocket == "" && path == filepath.Join(d.cfg.DataDir, admin.SocketName) {
+	if d.cfg.AdminSocket == "" && path == filepath.Join(d.cfg.DataDir, datadir.AdminLink) {
 		d.log.Warn("no usable runtime directory; the admin socket is in the data directory, "+
 			"which some tools then cannot copy; set --admin-socket", zap.String("path", path))
 	}

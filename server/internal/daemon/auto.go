@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/http"
 
-	"sluice/runtime"
+	"sluice/runtime/start/join"
 	"sluice/server/internal/daemon/joining"
 	"sluice/stages/replicate/peer/dial"
 )
 
 // autoOptions sets up --initial-cluster-state=auto, or returns nil without it.
-func (d *Daemon) autoOptions() *runtime.AutoOptions {
+func (d *Daemon) autoOptions() *join.Options {
 	if !joining.Enabled(d.cfg) {
 		return nil
 	}

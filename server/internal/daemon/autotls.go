@@ -20,7 +20,7 @@ import (
 
 	"sluice/internal/durable"
 	"sluice/internal/keyfile"
-	"sluice/runtime"
+	"sluice/runtime/start/bootstrap"
 	"sluice/server/config"
 	"sluice/server/internal/tlsconfig"
 )
@@ -34,7 +34,7 @@ var errNoValidity = errors.New("--self-signed-cert-validity must be greater than
 // and has files renew them.
 func autoCertificates(c *config.Config, files *tlsconfig.Set, log *zap.Logger) error {
 	if c.ClientAutoTLS || c.PeerAutoTLS { // the certificates are in the data directory, and are written before it opens
-		if err := runtime.CheckDataDir(c.DataDir, c.WALDir); err != nil {
+		if err := bootstrap.CheckDataDir(c.DataDir, c.WALDir); err != nil {
 			return err
 		}
 	}

@@ -3,7 +3,6 @@ package daemon
 import (
 	"time"
 
-	"sluice/runtime"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/serving"
 	"sluice/tracing/metrics"
@@ -17,7 +16,7 @@ func (d *Daemon) features() *findings.Features {
 	}
 	f.ExportFailing, f.LogDropping = d.telemetryLosses()
 	f.Traces, _ = d.traceLoss.Report()
-	quotas, exceeded := runtime.Quotas(d.member), map[string]float64{}
+	quotas, exceeded := d.member.Quotas(), map[string]float64{}
 	for _, q := range quotas {
 		exceeded[q.Prefix] = float64(q.Exceeded)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/server/admin"
+	"sluice/internal/datadir"
 	"sluice/server/config"
 	"sluice/server/internal/daemon/savedsettings"
 	"sluice/stages/persist/wal"
@@ -34,7 +34,7 @@ func inspectDataDir(c *config.Config, log *zap.Logger) (initialized bool, err er
 		switch e.Name() {
 		case "member":
 			kind = "member"
-		case admin.SocketName: // left by a crash
+		case datadir.AdminLink: // left by a crash
 		case savedsettings.Name, savedsettings.TempName:
 		case "lost+found": // the directory is the root of a volume
 		case "proxy":

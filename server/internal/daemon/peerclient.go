@@ -61,19 +61,6 @@ func withSentinel(err error) error {
 	return err
 }
 
-func (n *peerClient) Cluster(ctx context.Context, urls []string) (uint64, []runtime.NeighbourMember, error) {
-	id, list, err := n.Client.Cluster(ctx, urls)
-	return id, runtimeMembers(list), err
-}
-
-func runtimeMembers(list []ask.Member) []runtime.NeighbourMember {
-	out := make([]runtime.NeighbourMember, 0, len(list))
-	for _, m := range list {
-		out = append(out, runtime.NeighbourMember(m))
-	}
-	return out
-}
-
 func (n *peerClient) Renew(ctx context.Context, urls []string, id int64) (int64, error) {
 	ttl, err := n.Client.Renew(ctx, urls, id)
 	return ttl, withSentinel(err)
@@ -84,18 +71,16 @@ func (n *peerClient) TimeToLive(ctx context.Context, urls []string, id int64) (g
 	return granted, remaining, withSentinel(err)
 }
 
-func (n *peerClient) Promote(
-	ctx context.Context, urls []string, id uint64, token string,
-) ([]runtime.NeighbourMember, error) {
+func (n *peerClient) Promote(ctx context.Context, urls []string, id uint64, token string) ([]ask.Member, error) {
 	list, err := n.Client.Promote(ctx, urls, id, token)
-	return runtimeMembers(list), withSentinel(err)
+	return list, withSentinel(err)
 }
 
-func (n *peerClient) HashKV(ctx context.Context, urls []string, rev int64) (runtime.NeighbourHash, error) {
+func (n *peerClient) HashKV(ctx context.Context, urls []string, rev int64) (ask.Hash, error) {
 	client := n.hashes.Load()
 	if client == nil {
-		return runtime.NeighbourHash{}, errNoCluster
+		return ask.Hash{}, errNoCluster
 	}
 	h, err := client.HashKV(ctx, urls, rev)
-	return runtime.NeighbourHash(h), withSentinel(err)
+	return h, withSentinel(err)
 }

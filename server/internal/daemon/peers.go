@@ -12,6 +12,7 @@ import (
 
 	"sluice/internal/httpmethod"
 	"sluice/runtime"
+	"sluice/runtime/start/compat"
 	"sluice/server/config"
 	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/daemon/socket"
@@ -28,7 +29,7 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	t, err := peer.New(peer.Config{
 		Local: cfg.MemberID, Cluster: cfg.ClusterID, URLs: c.AdvertisePeerURLs.Strings(),
 		Version: config.Version, Sluice: config.Own, ElectionTimeout: c.Election,
-		MinClusterVersion: runtime.OldestPeerVersion,
+		MinClusterVersion: compat.Oldest,
 		TLSSource:         d.dialTLS, LocalAddr: d.localAddr(), Sockets: socket.Wrapper{},
 		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases, Expels: cfg.Expels, Lineage: cfg.Lineage,
 		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),

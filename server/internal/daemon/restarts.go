@@ -7,7 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
-	"sluice/runtime"
+	"sluice/runtime/workers/leadership"
+	"sluice/runtime/workers/repair"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/daemon/crashes"
 )
@@ -22,7 +23,7 @@ func (d *Daemon) recordStart() {
 
 // recordStop takes the error with which the member has ended. A failure counts as a crash.
 func (d *Daemon) recordStop(failure error) {
-	if failure != nil && !errors.Is(failure, runtime.ErrRestart) && !errors.Is(failure, runtime.ErrRemoved) {
+	if failure != nil && !errors.Is(failure, repair.ErrRestart) && !errors.Is(failure, leadership.ErrRemoved) {
 		return
 	}
 	if err := crashes.Stop(d.cfg.DataDir); err != nil {

@@ -57,7 +57,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) r
 		TrailBytes: trailBytes(c), LogBytes: c.Number("raft-log-bytes"), UnsyncedBytes: c.Number("raft-unsynced-bytes"),
 		WindowBytes: c.Number("watch-window-bytes"), RevokesPerSecond: c.RevokesPerSecondMax,
 		GuardVolumes: c.Number("volume-reserve-bytes") >= 0, VolumeReserveBytes: c.Number("volume-reserve-bytes"),
-		Shares: list, Recovery: recoveryConfig(c),
+		Shares: list, Options: workerOptions(c),
 		Version: version, Logger: log, Metrics: metrics,
 	}
 }

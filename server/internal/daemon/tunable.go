@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"sluice/runtime"
 	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
@@ -65,9 +64,9 @@ func (d *Daemon) adminConfig() admin.Config {
 		Forget:   func(names []string) error { return d.saved.Forget(names) },
 		Describe: func(values []settings.Value) { d.saved.Describe(values) },
 		Usage: func(ctx context.Context, q usage.Query) (usage.Report, error) {
-			return runtime.Usage(ctx, d.member, q)
+			return d.member.Usage(ctx, q)
 		},
-		ArchiveBase: func(ctx context.Context) (uint64, error) { return runtime.RequestArchiveBase(ctx, d.member) },
+		ArchiveBase: func(ctx context.Context) (uint64, error) { return d.member.RequestArchiveBase(ctx) },
 	}
 }
 

@@ -3,12 +3,13 @@ package daemon
 import (
 	"time"
 
-	"sluice/runtime"
+	"sluice/runtime/workers"
+	"sluice/runtime/workers/archive"
 	"sluice/server/config"
 )
 
-func recoveryConfig(c *config.Config) runtime.Recovery {
-	return runtime.Recovery{
+func workerOptions(c *config.Config) workers.Options {
+	return workers.Options{
 		LearnerFirst: c.Bool("learner-first"), LearnerRole: c.Text("learner-role"),
 		ReplaceDeadAfter: time.Duration(c.Number("replace-dead-after")),
 		BackupDir:        c.Text("backup-dir"), BackupInterval: time.Duration(c.Number("backup-interval")),
@@ -21,8 +22,8 @@ func recoveryConfig(c *config.Config) runtime.Recovery {
 	}
 }
 
-func archiveOptions(c *config.Config) runtime.ArchiveOptions {
-	o := runtime.ArchiveOptions{Recipients: c.Text("archive-recipient"), Keep: time.Duration(c.Number("archive-keep"))}
+func archiveOptions(c *config.Config) archive.Options {
+	o := archive.Options{Recipients: c.Text("archive-recipient"), Keep: time.Duration(c.Number("archive-keep"))}
 	o.URL, o.Endpoint, o.Credentials = c.Text("archive-url"), c.Text("archive-endpoint"), c.Text("archive-credentials")
 	o.SSE, o.Interval = c.Text("archive-sse"), time.Duration(c.Number("archive-interval"))
 	return o

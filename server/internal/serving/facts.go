@@ -8,7 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/internal/sleep"
-	"sluice/runtime"
+	"sluice/runtime/workers/leadership"
+	"sluice/runtime/workers/space"
 )
 
 // Member is the source of the causes. It may also have the methods of the optional interfaces below.
@@ -101,11 +102,11 @@ func (f *Facts) Err(c Cause) error {
 	case c == NoLeader && f.member.Leader() == 0:
 		return rpctypes.ErrNoLeader
 	case c == OutOfSpace && f.keepingUp().Err() != nil:
-		return runtime.ErrOutOfSpace
+		return space.ErrOutOfSpace
 	case c == NotReady && f.notReady():
 		return ErrNotReady
 	case c == Removed && f.removed():
-		return runtime.ErrRemoved
+		return leadership.ErrRemoved
 	case c == CutOff && f.monitor != nil:
 		return f.monitor.CutOff()
 	case c == Uncommitted && f.monitor != nil:

@@ -10,9 +10,10 @@ import (
 
 	"sluice/internal/durable/smallfile"
 	"sluice/internal/keyfile"
-	"sluice/runtime"
 	"sluice/runtime/offline/archive/replay"
-	"sluice/server/cli/restore"
+	"sluice/runtime/offline/restore"
+	"sluice/runtime/start/join"
+	restorecmd "sluice/server/cli/restore"
 	"sluice/server/config"
 	"sluice/server/internal/redact"
 )
@@ -29,18 +30,18 @@ const (
 func Enabled(c *config.Config) bool { return c.InitialClusterState == "auto" }
 
 // StartsEmpty reports whether c asks for an empty cluster, whatever saved states there are.
-func StartsEmpty(c *config.Config) bool { return restore.IsNone(c.Text(sourceSetting)) }
+func StartsEmpty(c *config.Config) bool { return restorecmd.IsNone(c.Text(sourceSetting)) }
 
 // Options returns the runtime's options for c.
-func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
-	o := &runtime.AutoOptions{
+func Options(c *config.Config, t *Transport) *join.Options {
+	o := &join.Options{
 		Transport: t, ClientCertificates: c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != "",
 		Founded: c.Founded,
 	}
 	o.Empty = StartsEmpty(c)
 	if c.Text(sourceSetting) != "" && !o.Empty {
-		o.Restore = func() (runtime.RestoreConfig, error) { return source(c) }
-		o.Source, o.Latest = redact.Text(c.Text(sourceSetting)), restore.IsLatest(c.Text(sourceSetting))
+		o.Restore = func() (restore.Config, error) { return source(c) }
+		o.Source, o.Latest = redact.Text(c.Text(sourceSetting)), restorecmd.IsLatest(c.Text(sourceSetting))
 		if s, err := source(c); err == nil { // CheckLatest reports the error
 			o.IdentityFile = s.Archive.IdentityFile
 		}
@@ -51,13 +52,13 @@ func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
 	return o
 }
 
-func source(c *config.Config) (runtime.RestoreConfig, error) {
-	s, err := restore.ParseSource(c.Text(sourceSetting), c.Text(flagsSetting),
+func source(c *config.Config) (restore.Config, error) {
+	s, err := restorecmd.ParseSource(c.Text(sourceSetting), c.Text(flagsSetting),
 		c.Text("archive-endpoint"), c.Text("archive-credentials"))
 	if s.ResetRootPassword && c.Text(passwordSetting) == "" {
 		err = fmt.Errorf("--reset-root-password needs --%s", passwordSetting)
 	}
-	if err == nil && restore.IsLatest(c.Text(sourceSetting)) {
+	if err == nil && restorecmd.IsLatest(c.Text(sourceSetting)) {
 		err = checkPlaces(c)
 	}
 	return s, err
@@ -87,7 +88,7 @@ func unusablePlace(c *config.Config) string {
 // CheckLatest returns an error if this member could not bring the cluster back with --initial-restore=latest. It is
 // for a member with data too, because the mistake would otherwise show only after the loss.
 func CheckLatest(c *config.Config) (err error) {
-	if founds(c) && restore.IsLatest(c.Text(sourceSetting)) {
+	if founds(c) && restorecmd.IsLatest(c.Text(sourceSetting)) {
 		_, err = source(c)
 	}
 	return err
@@ -96,7 +97,7 @@ func CheckLatest(c *config.Config) (err error) {
 // Pinned reports whether none or the source of one restore is still set, although the cluster saves newer states.
 func Pinned(c *config.Config) bool {
 	from := c.Text(sourceSetting)
-	if from == "" || restore.IsLatest(from) || c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
+	if from == "" || restorecmd.IsLatest(from) || c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
 		return false
 	}
 	if StartsEmpty(c) {
@@ -184,7 +185,7 @@ func CheckFiles(c *config.Config, report func(setting string, err error)) {
 		_, err := readPassword(c)
 		report(passwordSetting, err)
 	}
-	if from := c.Text(sourceSetting); from != "" && !restore.IsLatest(from) && !StartsEmpty(c) {
+	if from := c.Text(sourceSetting); from != "" && !restorecmd.IsLatest(from) && !StartsEmpty(c) {
 		// latest is left out, because it waits for its key.
 		s, err := source(c)
 		report(sourceSetting, errors.Join(err, checkReadable(s.File), checkReadable(s.Archive.IdentityFile)))

@@ -19,7 +19,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
 	"sluice/internal/sleep"
-	"sluice/runtime"
+	"sluice/runtime/start/join"
 	"sluice/server/config"
 	"sluice/server/internal/redact"
 	"sluice/stages/replicate/peer/dial"
@@ -33,7 +33,7 @@ const (
 	urlsBytesMax     = 1 << 10
 )
 
-// Transport is the transport of runtime.AutoOptions.
+// Transport is the transport of join.Options.
 type Transport struct {
 	Client  *dial.Client // must keep no idle connections, because addresses are reused
 	Timeout time.Duration
@@ -44,14 +44,14 @@ type Transport struct {
 }
 
 // Exchange sends request to all urls at once.
-func (t *Transport) Exchange(ctx context.Context, urls []string, request []byte) []runtime.AutoReply {
-	replies := make([]runtime.AutoReply, len(urls))
+func (t *Transport) Exchange(ctx context.Context, urls []string, request []byte) []join.Reply {
+	replies := make([]join.Reply, len(urls))
 	var calls sync.WaitGroup
 	for i, url := range urls {
 		calls.Go(func() {
 			var err error
 			if replies[i], err = t.ask(ctx, url, request); err != nil {
-				replies[i] = runtime.AutoReply{Err: errors.New(redact.Text(err.Error()))}
+				replies[i] = join.Reply{Err: errors.New(redact.Text(err.Error()))}
 			}
 		})
 	}
@@ -61,7 +61,7 @@ func (t *Transport) Exchange(ctx context.Context, urls []string, request []byte)
 
 var errNotFound = errors.New("the server at this address is not a member's peer port")
 
-func (t *Transport) ask(ctx context.Context, url string, request []byte) (reply runtime.AutoReply, err error) {
+func (t *Transport) ask(ctx context.Context, url string, request []byte) (reply join.Reply, err error) {
 	if reply.Body, _, err = t.send(ctx, http.MethodPost, url, Path, request); !errors.Is(err, errNotFound) {
 		return reply, err
 	}

@@ -1,4 +1,4 @@
-package runtime
+package bootstrap
 
 import (
 	"context"
@@ -6,12 +6,6 @@ import (
 	"net"
 	"slices"
 )
-
-// Resolver looks up the address of a host and port.
-type Resolver interface {
-	// Resolve returns the address as "ip:port".
-	Resolve(ctx context.Context, hostPort string) (string, error)
-}
 
 // SystemResolver is the resolver of this machine.
 type SystemResolver struct{}
