@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 
-	"sluice/bench/internal/developer"
+	"sluice/bench/benchmarks"
 )
 
 func main() { os.Exit(developer.Main(os.Args[1:])) }

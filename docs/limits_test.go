@@ -135,7 +135,7 @@ var limitTests = map[string][]string{
 	// capacity.md
 	"`value-cache`": {
 		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile",
-		"bench/memory.StoreLargerThanTheLimitStaysWithinIt",
+		"tests/memory.StoreLargerThanTheLimitStaysWithinIt",
 	},
 	"`read-budget`": {
 		"server/internal/response.BudgetIsFIFO", "server/rpc/faults.ReadBudgetBoundsMemory",
@@ -153,7 +153,7 @@ var limitTests = map[string][]string{
 	"`watch-queue`":  {"stages/watch.EventsWaitForRoomInTheMailbox"},
 	"`peer-queues`": {
 		"stages/replicate/peer.FullLanes",
-		"bench/memory.LargestWritesReachEveryMemberUnderTheSmallestLimit",
+		"tests/memory.LargestWritesReachEveryMemberUnderTheSmallestLimit",
 		"stages/replicate.EntriesHandedToApplyFollowTheQueueSize",
 		"stages/replicate.FollowerThatAppliesSlowlyHoldsFewEntries",
 	},
@@ -165,11 +165,11 @@ var limitTests = map[string][]string{
 	},
 	"`go-heap`": {"server/cli.SoftLimitStaysAboveTheLiveHeap"},
 	"A larger response": {
-		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
+		"tests/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
 		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",
 	},
 	"More pending writes (`waiting-max`)": {
-		"stages/propose.Gates", "bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
+		"stages/propose.Gates", "tests/memory.FloodOfWritesIsRefusedWithinTheLimit",
 	},
 	"More bytes of pending requests (`waiting-bytes-max`)": {
 		"stages/propose.WaitingBytes",
@@ -179,7 +179,7 @@ var limitTests = map[string][]string{
 		"server/h2.RequestCountsUntilItsBufferIsFreed",
 		"server/h2.CompressedRequestCountsWithItsFullSize",
 		"server/h2.OneConnectionLeavesAQuarterOfTheBudget",
-		"bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
+		"tests/memory.FloodOfWritesIsRefusedWithinTheLimit",
 	},
 }
 
@@ -191,8 +191,8 @@ var otherLimitTests = map[string][]string{
 	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
 	"Previous values of one revision": {
 		"stages/watch.StalledWatchersDoNotEachHoldALargeRevision",
-		"bench/memory.DeletionOfAnySizeIsDeliveredWithinTheLimit",
-		"bench/memory.WatcherThatIsCancelledForSizeRecoversAndIsReported",
+		"tests/memory.DeletionOfAnySizeIsDeliveredWithinTheLimit",
+		"tests/memory.WatcherThatIsCancelledForSizeRecoversAndIsReported",
 	},
 	"Running writes and their responses, for one connection": {
 		"server/h2.BlockedWritesLeaveRoomForOtherConnections",
@@ -304,7 +304,7 @@ var otherLimitTests = map[string][]string{
 		"runtime/workers/scrub.InvalidAndExcessMessagesAreRefused",
 	},
 	"Writes of up to 16 KiB": {
-		"server/h2.WaitingWritesOfConnectionsTakeTurns", "bench/memory.BurstWaitsAndIsNotRefused",
+		"server/h2.WaitingWritesOfConnectionsTakeTurns", "tests/memory.BurstWaitsAndIsNotRefused",
 	},
 	"Larger writes": {
 		"server/h2.WritesWaitForASlotWhileOtherCallsPass", "server/h2.WaitingWriteEndsWithItsCallAndNeverRuns",

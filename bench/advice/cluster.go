@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"sluice/bench/internal/members"
+	"sluice/bench/launch"
 	"sluice/bench/internal/probe"
-	"sluice/bench/internal/puts"
+	"sluice/bench/load/puts"
 	"sluice/runtime/settings"
 	"sluice/server/cli/tune"
 )

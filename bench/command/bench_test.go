@@ -13,8 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"sluice/bench/internal/measure"
-	"sluice/bench/internal/saved"
+	"sluice/bench/command/measure"
+	"sluice/bench/report/saved"
 	"sluice/bench/process"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"

@@ -9,8 +9,8 @@ import (
 	"os"
 
 	"sluice/bench/internal/app"
-	"sluice/bench/internal/host"
-	"sluice/bench/internal/local"
+	"sluice/bench/command/host"
+	"sluice/bench/command/local"
 )
 
 // The commands' lines in the program's usage text.

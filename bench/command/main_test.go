@@ -15,7 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/developer"
+	"sluice/bench/benchmarks"
 	"sluice/bench/process"
 	"sluice/internal/ports"
 	"sluice/tests/testkit"

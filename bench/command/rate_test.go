@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/bench/internal/measure"
-	"sluice/bench/internal/saved"
+	"sluice/bench/command/measure"
+	"sluice/bench/report/saved"
 	"sluice/tests/testkit/need"
 )
 

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/bench/internal/measure"
-	"sluice/bench/internal/saved"
+	"sluice/bench/command/measure"
+	"sluice/bench/report/saved"
 )
 
 // A delay is a lower bound, which a busy machine cannot break.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/internal/measure"
-	"sluice/bench/internal/saved"
+	"sluice/bench/command/measure"
+	"sluice/bench/report/saved"
 	"sluice/bench/process"
 	"sluice/server/cli/tune"
 	"sluice/tests/testkit/longtest"

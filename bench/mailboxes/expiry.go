@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/bench/lean"
+	"sluice/bench/load/lean"
 	"sluice/bench/stats"
 )
 

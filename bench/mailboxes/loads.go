@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sluice/bench/internal/puts"
+	"sluice/bench/load/puts"
 	"sluice/bench/internal/scenario"
 	"sluice/bench/stats"
 )

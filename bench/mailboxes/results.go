@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice/bench/chart"
+	"sluice/bench/report/chart"
 	"sluice/bench/internal/scenario"
 	"sluice/bench/stats"
 	"sluice/runtime/settings"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/internal/members"
+	"sluice/bench/launch"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/scenario"
 	"sluice/bench/process"

@@ -14,9 +14,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/members"
+	"sluice/bench/launch"
 	"sluice/bench/internal/paired"
-	"sluice/bench/internal/puts"
+	"sluice/bench/load/puts"
 	"sluice/bench/internal/scenario"
 	"sluice/bench/stats"
 	"sluice/runtime/settings"

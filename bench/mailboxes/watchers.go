@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"sluice/bench/internal/puts"
+	"sluice/bench/load/puts"
 )
 
 const watcherCount, watchedPuts = 5000, 800

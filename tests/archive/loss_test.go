@@ -16,7 +16,7 @@ import (
 	"sluice/tests/testkit/need"
 )
 
-// bench/pace measures how many seconds such a loss costs.
+// bench/compare/idle measures how many seconds such a loss costs.
 func TestLosingEveryDiskUnderLoad(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { loseEveryDisk(newWorld(t)) })
 	t.Run("encrypted", func(t *testing.T) {

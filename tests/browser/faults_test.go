@@ -25,7 +25,7 @@ import (
 // fault is one thing that an operator must hear about.
 type fault struct {
 	name string
-	// covers lists the settings (--name) and the faults of bench/outage (outage:name) that fail like this.
+	// covers lists the settings (--name) and the faults of tests/outage (outage:name) that fail like this.
 	covers      string
 	kind, alert string        // of the finding, and the alert's name; none if only sluice status can know
 	text        string        // a part of the finding, if it matters

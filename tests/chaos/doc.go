@@ -1,7 +1,7 @@
 // Package chaos holds the tests of whole clusters of real processes: Sluice alone, etcd alone (which proves
 // the tests themselves), and both in one cluster, under traffic, while members are killed, frozen, cut off,
 // wiped or replaced, lose their unsynced writes in a disk stall, or their messages are delayed in one direction. What
-// clients saw is judged by bench/history.
+// clients saw is judged by tests/testkit/history.
 //
 // They run only with SLUICE_LONG_TESTS=1. Flags extend them, for instance
 //

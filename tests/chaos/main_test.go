@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/bench/traffic"
+	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
-	"sluice/bench/traffic"
+	"sluice/tests/testkit/traffic"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/persist/wal"
 	"sluice/tests/testkit"

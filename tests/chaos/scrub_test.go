@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/bench/traffic"
+	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit"
 )
 

@@ -75,7 +75,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
 			}
-			if from == "bench/internal/trial" && (to == testkitRoom+"/traces" || to == testkitRoom+"/trials") {
+			if from == "bench/diagnoses" && (to == testkitRoom+"/traces" || to == testkitRoom+"/trials") {
 				continue // it scores the critical path and records trials, and is not shipped
 			}
 			if to == "bench/command" && (path == "server/main.go" || path == "server/cmd/sluice/main.go") {

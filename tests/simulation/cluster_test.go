@@ -10,7 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/traffic"
+	"sluice/tests/testkit/traffic"
 	"sluice/runtime"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/longtest"

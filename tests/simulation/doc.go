@@ -4,7 +4,7 @@
 // sizes and limits, what the network does to messages, and the faults - partitions, deaths with and without notice,
 // power failures that tear what was not synced, slow and stalled disks, orderly restarts, members replaced.
 //
-// What the clients saw is judged by bench/history: linearizable, durable, watches whole, leases kept; all members
+// What the clients saw is judged by tests/testkit/history: linearizable, durable, watches whole, leases kept; all members
 // end with equal hashes; and once the faults stop, the cluster must answer again.
 //
 // A failure prints its seed, and

@@ -10,7 +10,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"sluice/bench/traffic"
+	"sluice/tests/testkit/traffic"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/longtest"
 )

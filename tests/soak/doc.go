@@ -3,7 +3,7 @@
 //	source .ci/tools
 //	go test ./tests/soak -v -soak 2h -timeout 3h -artifacts -outputdir /tmp
 //
-// The run is divided into windows, each with one fault. In each, bench/traffic checks linearizability, watches and
+// The run is divided into windows, each with one fault. In each, tests/testkit/traffic checks linearizability, watches and
 // leases. Between them, every member must have the same hash and a ledger of long-lived keys. One watch spans the whole
 // run. At the end, a member that is restored from the archive must have the cluster's keys.
 //

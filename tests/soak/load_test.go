@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/traffic"
+	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/wait"
 )

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// The keys of bench/traffic lie in this range.
+// The keys of tests/testkit/traffic lie in this range.
 const trafficStart, trafficEnd = "a", "z"
 
-// view makes each window look like a new store, which bench/traffic and its checkers need. It hides the other keys, and
+// view makes each window look like a new store, which tests/testkit/traffic and its checkers need. It hides the other keys, and
 // shifts the revisions so that the window starts at 1.
 type view struct{ offset atomic.Int64 }
 

@@ -20,10 +20,10 @@ import (
 	"github.com/google/pprof/profile"
 	"golang.org/x/sync/errgroup"
 
-	"sluice/bench/internal/members"
-	"sluice/bench/internal/puts"
+	"sluice/bench/launch"
+	"sluice/bench/load/puts"
 	"sluice/bench/internal/scenario"
-	"sluice/bench/internal/term"
+	"sluice/bench/report/term"
 	"sluice/bench/process"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
-	"sluice/bench/internal/term"
+	"sluice/bench/report/term"
 )
 
 // samplesMin is the number of samples below which a stage gets no projection. The standard error is then over 20 %.

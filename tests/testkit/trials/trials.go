@@ -1,6 +1,6 @@
 // Package trials keeps what the diagnostic tools saw in blind trials, with the right answers. Three tests replay them:
 //
-//   - bench/internal/trial scores the advice.
+//   - bench/diagnoses scores the advice.
 //   - server/diagnosis/advice and tracing compare each answer with their testdata/answers.txt. After a change to a rule,
 //     run them with -rewrite and review the difference.
 //

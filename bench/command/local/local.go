@@ -1,0 +1,204 @@
+// Package local is the command that runs a cluster on this machine for trying Sluice out.
+package local
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/launch"
+	"sluice/bench/report/term"
+	"sluice/internal/calls"
+)
+
+const (
+	membersMax = 7
+	// otlpHTTPPort is the standard port of OTLP over HTTP. Any other port is taken to be gRPC.
+	otlpHTTPPort = "4318"
+	// jaegerPagePort is the standard port of Jaeger's web page.
+	jaegerPagePort = "16686"
+)
+
+const usage = `Usage: %s [flags]
+
+Runs a cluster on 127.0.0.1 until you press Ctrl-C, and prints commands to try on it. The members ignore ETCD_* ` +
+	`variables. If you kill a member, the others keep running, and the command that starts it again is printed.
+
+A new cluster gets random member IDs. For fixed ones, or for --force-new-cluster, add ` +
+	`--sluice-flags=--initial-cluster-state=new.`
+
+type options struct {
+	members  int
+	dir      string
+	port     int
+	jaeger   string // HOST:PORT
+	rtt      time.Duration
+	extra    []string
+	slowDisk members.SlowDisk
+}
+
+func parse(h host.Host, args []string) (options, error) {
+	var o options
+	f := flags.New(h.Local, fmt.Sprintf(usage, h.Local))
+	f.IntVar(&o.members, "members", 3, "`number` of members, 1 to 7")
+	f.StringVar(&o.dir, "dir", "", "keep the data in this `directory` (default: a temporary one, removed on exit)")
+	f.IntVar(&o.port, "port", 2379, "client `port` of the first member. Each further member adds 10000, and a "+
+		"member's peer port is one higher")
+	f.StringVar(&o.jaeger, "jaeger", "", "trace every request to the OTLP collector at `HOST:PORT`, such as "+
+		"127.0.0.1:4317. Port 4318 uses HTTP, others gRPC")
+	f.RTT(&o.rtt)
+	f.SlowDisk(&o.slowDisk)
+	extra := f.Member()
+	if err := f.Read(args, h.Stdout); err != nil {
+		return o, err
+	}
+	o.extra = extra()
+	if o.members < 1 || o.members > membersMax {
+		return o, fmt.Errorf("--members must be between 1 and %d", membersMax)
+	}
+	if f.Given("jaeger") {
+		u, err := url.Parse("http://" + strings.TrimPrefix(o.jaeger, "http://"))
+		if err != nil || u.Hostname() == "" || u.Port() == "" || len(u.Path) > 1 {
+			return o, fmt.Errorf("invalid --jaeger address %q: expected HOST:PORT, such as 127.0.0.1:4317", o.jaeger)
+		}
+		o.jaeger = u.Host
+		if u.Port() == jaegerPagePort {
+			return o, errors.New("16686 is the port of Jaeger's web page; --jaeger needs its OTLP port, usually 4317")
+		}
+	}
+	return o, errors.Join(
+		members.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
+}
+
+func (o options) memberFlags(name string) []string {
+	if o.jaeger == "" {
+		return o.extra
+	}
+	exporter := "grpc"
+	if strings.HasSuffix(o.jaeger, ":"+otlpHTTPPort) {
+		exporter = "http"
+	}
+	return slices.Concat([]string{
+		"--enable-distributed-tracing", "--distributed-tracing-address=" + o.jaeger, "--trace-exporter=" + exporter,
+		"--distributed-tracing-sampling-rate=1000000", "--distributed-tracing-service-name=" + service(name),
+		"--trace-spans-per-second=10000000",
+	}, o.extra)
+}
+
+// memberEnv tells the members where Jaeger's page is, so that they can link to traces. The user's own attributes come
+// last, and so take precedence.
+func (o options) memberEnv() []string {
+	const variable = "OTEL_RESOURCE_ATTRIBUTES"
+	host, _, err := net.SplitHostPort(o.jaeger)
+	if err != nil { // there is no --jaeger
+		return nil
+	}
+	attributes := calls.JaegerAttribute + "=http://" + net.JoinHostPort(host, jaegerPagePort) + "," + os.Getenv(variable)
+	return []string{variable + "=" + strings.TrimSuffix(attributes, ",")}
+}
+
+func service(member string) string { return "sluice-" + member }
+
+// Run keeps a cluster running until ctx ends.
+func Run(ctx context.Context, h host.Host, args []string) error {
+	o, err := parse(h, args)
+	if err != nil {
+		return flags.Invalid(err)
+	}
+	program, err := h.Program()
+	if err != nil {
+		return err
+	}
+	warning := o.collectorWarning(ctx)
+	c, err := members.New(members.Config{
+		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt, Env: o.memberEnv(),
+		SlowDisk: o.slowDisk,
+	})
+	if err != nil {
+		return err
+	}
+	for _, d := range c.Members {
+		d.Dir, d.Extra = filepath.Join(c.Dir, d.Name), o.memberFlags(d.Name)
+		d.Extra = slices.Concat([]string{"--initial-cluster-state=auto"}, d.Extra)
+	}
+	if err := c.StartWatched(ctx); err != nil {
+		return err
+	}
+	w := term.NewWriter(h.Stdout)
+	o.describe(w, c, warning)
+	suggest(w, c, host.Typed(program))
+	if err = w.Err(); err == nil {
+		err = supervise(ctx, c, term.NewWriter(h.Stderr), o.jaeger != "")
+	}
+	return errors.Join(err, c.Stop())
+}
+
+func (o options) collectorWarning(ctx context.Context) string {
+	if o.jaeger == "" {
+		return ""
+	}
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", o.jaeger)
+	if err != nil {
+		return fmt.Sprintf("Warning: cannot connect to %s. Traces are lost until Jaeger listens there.", o.jaeger)
+	}
+	_ = conn.Close() // nothing was sent
+	return ""
+}
+
+func (o options) describe(w *term.Writer, c *members.Cluster, warning string) {
+	w.Linef("Sluice is running with %s. Press Ctrl-C to stop it.\n", term.Count(o.members, "member"))
+	t := term.Table{Head: []string{"member", "log", "endpoint", "pipeline page", "pid"}, Keys: 4}
+	var services []string
+	for _, d := range c.Members {
+		t.Rows = append(t.Rows, []string{d.Name, members.LogName(d), d.Client, d.Client + "/pipeline", fmt.Sprint(d.PID())})
+		services = append(services, service(d.Name))
+	}
+	w.Table(t)
+	if o.dir == "" {
+		w.Linef("\nThe data and the logs are in %s and are removed on exit.", c.Dir)
+	} else {
+		w.Linef("\nThe data and the logs are in %s and are kept.", c.Dir)
+	}
+	if o.rtt > 0 {
+		w.Linef("A round trip between members takes %v.", o.rtt)
+	}
+	if o.slowDisk.Delay > 0 {
+		w.Linef("With --slow-disk, %v.", &o.slowDisk)
+	}
+	if o.jaeger != "" {
+		w.Linef("Every request is traced to %s. Services in Jaeger: %s.", o.jaeger, strings.Join(services, ", "))
+	}
+	if warning != "" {
+		w.Linef("%s", warning)
+	}
+}
+
+// suggest prints the next commands. sluice is the word that runs the program.
+func suggest(w *term.Writer, c *members.Cluster, sluice string) {
+	var addresses []string
+	for _, d := range c.Members {
+		addresses = append(addresses, strings.TrimPrefix(d.Client, "http://"))
+	}
+	endpoints, first := strings.Join(addresses, ","), c.Members[0].Client
+	w.Linef("\nTry these in another terminal:\n")
+	w.Command("export", "ETCDCTL_ENDPOINTS="+endpoints)
+	if _, err := exec.LookPath("etcdctl"); err == nil {
+		w.Command("etcdctl", "put", "greeting", "hello")
+	} else {
+		w.Linef(`  curl %s/v3/kv/put -d '{"key":"Z3JlZXRpbmc=","value":"aGVsbG8="}'`, first)
+	}
+	w.Command(sluice, "status", "--endpoint", endpoints)
+	w.Command(sluice, "bench", "--endpoints", endpoints, "--ops", "2000")
+	w.Command(sluice, "tune", "--advise", "--endpoint", addresses[0])
+	w.Command(sluice, "tune", "--cluster", "--endpoint", addresses[0])
+}

@@ -1,0 +1,254 @@
+package measure
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	goruntime "runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/bench/report/chart"
+	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/load/builtin"
+	"sluice/bench/report/saved"
+	"sluice/bench/report/term"
+	"sluice/bench/process"
+	"sluice/internal/help"
+)
+
+const stagesUsage = `Usage: %[1]s [command] [flags]
+
+Loads Sluice and shows throughput, latency, the time spent in each stage, and tuning advice. By default it starts a ` +
+	`temporary member. With --endpoints it loads a running Sluice or etcd cluster, writes only under a unique ` +
+	`prefix, and removes that prefix afterwards. The TLS and authentication flags then also read etcdctl's ` +
+	`ETCDCTL_* variables.
+
+%[2]s
+  all           put, get, kubernetes and watch; the default with --endpoints`
+
+var commands = []help.Command{
+	{Name: "stages", Summary: "the default: measure each stage"},
+	{Name: "sweep", Summary: "measure several values of one or two settings"},
+	{Name: "local", Summary: "run a cluster on this machine"},
+}
+
+const (
+	rateMin, rateMax = 0.1, 1e7
+	// pacedSeconds is the default length of a run at a fixed rate.
+	pacedSeconds = 30
+)
+
+type stageOptions struct {
+	options
+	profile string // file for the first member's CPU profile
+	tables  bool   // print every member's tables instead of one screen
+}
+
+// StageResults is the saved form of the stages command's results.
+type StageResults struct {
+	Format int
+	Began  time.Time
+	Load   string
+	CPUs   int
+	Flags  []string `json:",omitempty"`
+	Run    Run      // of the first workload
+	More   []Run    `json:",omitempty"` // of the other workloads
+
+	Names map[string]string `json:"-"` // of the members, by hexadecimal ID
+}
+
+func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
+
+func parseStages(h host.Host, args []string) (*stageOptions, error) {
+	o := &stageOptions{options: options{Host: h}}
+	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
+	f.Commands = slices.Clone(commands)
+	for _, c := range h.Commands {
+		f.Commands = append(f.Commands, help.Command{Name: c.Name, Summary: c.Summary})
+	}
+	finish := o.register(f, "all")
+	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file`")
+	f.Float64Var(&o.spec.Rate, "rate", 0, "send this `number` of operations per second, by default for 30 seconds. "+
+		"Latency then counts from when an operation was due")
+	f.DurationVar(&o.spec.Duration, "duration", 0, "run each workload for this `duration` instead of --ops, and print "+
+		"a line each second")
+	f.BoolVar(&o.tables, "details", false, "print every member's stages, mailboxes and gates")
+	if err := f.Read(args, h.Stdout); err != nil {
+		return nil, err
+	}
+	if rate := o.spec.Rate; rate != 0 && !(rate >= rateMin && rate <= rateMax) {
+		return nil, fmt.Errorf("--rate must be between %g and %.0f, or 0 for no limit", rateMin, rateMax)
+	}
+	if o.spec.Rate > 0 && !f.Given("ops") {
+		o.spec.Ops = int(o.spec.Rate * pacedSeconds)
+	}
+	if err := o.checkDuration(f); err != nil {
+		return nil, err
+	}
+	if err := finish(); err != nil || o.profile == "" {
+		return o, err
+	}
+	o.extra = append(o.extra, "--enable-pprof")
+	return o, nil
+}
+
+// Stages runs each workload once and prints where the requests spent their time.
+func Stages(ctx context.Context, h host.Host, args []string) (err error) {
+	o, err := parseStages(h, args)
+	if err != nil {
+		return flags.Invalid(err)
+	}
+	if err := saved.CheckWritable(o.save, o.report, o.profile); err != nil {
+		return err
+	}
+	if o.fleet != nil {
+		return o.fleetCommand(ctx)
+	}
+	before, err := saved.Read[StageResults](o.against)
+	if err != nil {
+		return err
+	}
+	o.warnOfIgnoredEndpoints()
+	t, err := o.open(ctx, o.extra)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, t.close(ctx)) }()
+	now := &StageResults{
+		Format: saved.Format, Began: time.Now().UTC(), Load: o.describe(), CPUs: goruntime.NumCPU(), Flags: o.extra,
+	}
+	w := term.NewWriter(o.Stdout)
+	w.Linef("%s", now.Load)
+	if o.running() {
+		w.Linef("Writing under %s, which is removed afterwards.\n"+
+			"Server costs cover only the members in --endpoints.", t.session.Prefix)
+	}
+	runs, err := o.runAll(ctx, t)
+	if err != nil {
+		if ctx.Err() != nil && len(runs) > 0 {
+			w.Linef("\nTotals until the interrupt:")
+			w.Table(runTable(runs))
+		}
+		return err
+	}
+	now.Run, now.More = runs[0], runs[1:]
+	now.Names = t.memberNames(ctx)
+	if o.tables {
+		now.printDetails(w, t, before)
+	} else {
+		w.Linef("%s", strings.TrimSuffix(now.screen(t, before), "\n"))
+	}
+	return errors.Join(w.Err(), now.page(t, before).Store(o.report), saved.Write(o.save, now))
+}
+
+func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err error) {
+	if o.profile != "" {
+		var p process.Profiler
+		end := p.Begin(ctx, t.daemons[0])
+		defer func() {
+			if err = cmp.Or(err, end()); err == nil {
+				err = p.WriteFile(o.profile)
+			}
+		}()
+	}
+	progress := term.NewProgress(o.Stderr)
+	defer progress.Clear()
+	for _, w := range o.workloads {
+		t.eachSecond = func(s load.Second) { term.NewWriter(o.Stderr).Linef("%s", secondLine(w.Name, s)) }
+		if o.spec.Duration == 0 {
+			progress.Showf("%s: %d operations", w.Name, o.spec.Ops)
+			t.eachSecond = func(s load.Second) { progress.Showf("%s", secondLine(w.Name, s)) }
+		}
+		run, err := t.run(ctx, w, 1)
+		if err == nil || run.Rate > 0 {
+			runs = append(runs, run)
+		}
+		if err != nil {
+			return runs, err
+		}
+	}
+	return runs, nil
+}
+
+// printRuns prints the table of the runs, and says what is missing from it.
+func (r *StageResults) printRuns(w *term.Writer, table term.Table, unmetered error) {
+	w.Linef("")
+	w.Table(table)
+	for _, run := range r.runs() {
+		for _, warning := range run.warnings() {
+			w.Linef("%s", warning)
+		}
+	}
+	switch {
+	case unmetered != nil:
+		w.Linef("\nServer costs and stages are missing, because the metrics could not be read: %v", unmetered)
+	case len(r.Run.Members) == 0:
+		w.Linef("\nThe servers are not Sluice, so there is no breakdown and nothing to tune.")
+	case len(r.More) > 0:
+		w.Linef("\nStages during the %s workload. To see those of another, choose it with --workload.", r.Run.Workload)
+	}
+}
+
+func (r *StageResults) printDetails(w *term.Writer, t *target, before *StageResults) {
+	r.printRuns(w, runTable(r.runs()), t.unmetered)
+	for _, f := range r.Run.Members {
+		w.Linef("\n%s, %s: fsync %s us", f.Member, f.role(), number0(f.Fsync))
+		for _, table := range flowTables(f) {
+			w.Linef("")
+			w.Table(table)
+		}
+		if len(f.Gates) == 0 {
+			w.Linef("\nNothing waited at a gate.")
+		}
+	}
+	if before != nil {
+		r.printAgainst(w, before)
+	}
+	t.printAdvice(w, r.runs())
+}
+
+// counterpart returns the earlier run of the same workload. Single runs are always compared.
+func (r *StageResults) counterpart(before *StageResults, is Run) (was Run, ok bool) {
+	earlier := before.runs()
+	earlier[0].Workload, _, _ = strings.Cut(before.Load, ",") // older files name it only there
+	i := slices.IndexFunc(earlier, func(was Run) bool { return was.Workload == is.Workload })
+	return earlier[max(i, 0)], i >= 0 || len(r.More)+len(before.More) == 0
+}
+
+func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
+	r.printAgainstHeading(w, before)
+	for _, is := range r.runs() {
+		if was, ok := r.counterpart(before, is); ok {
+			w.Linef("")
+			w.Table(runsAgainst(was, is))
+		} else {
+			w.Linef("\nThe earlier results have no %s workload.", is.Workload)
+		}
+	}
+}
+
+func runsAgainst(was, is Run) term.Table {
+	t := term.Table{Head: []string{is.Workload, "before", "now", "change"}, Keys: 1}
+	row := func(name string, a, b float64) {
+		if a > 0 {
+			t.Rows = append(t.Rows, []string{name, chart.Number(a), chart.Number(b), term.Change(a, b)})
+		}
+	}
+	row("ops/s", was.Rate, is.Rate)
+	row("p50 us", was.P50, is.P50)
+	row("p99 us", was.P99, is.P99)
+	row("server CPU us/op", was.CPU, is.CPU)
+	row("allocs/op", was.Allocs, is.Allocs)
+	a, b := was.leader(), is.leader()
+	for _, s := range b.Stages {
+		row(s.Name+" service us/batch", a.service(s.Name), s.Service)
+	}
+	for _, m := range b.Mailboxes {
+		row(m.Name+" wait us", a.wait(m.Name), m.Wait)
+	}
+	return t
+}

@@ -1,0 +1,184 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math"
+	"net/url"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"sluice/bench/load/builtin"
+	"sluice/internal/connflags"
+	"sluice/internal/text"
+)
+
+const (
+	// defaultQuota applies to servers that do not report their quota.
+	defaultQuota = 2 << 30
+	// quotaShareMax is the share of the quota that the database may reach during a benchmark.
+	quotaShareMax = 0.8
+	// prefixRandomChars gives a prefix 60 random bits.
+	prefixRandomChars = 12
+)
+
+// Member is the member behind one of the endpoints.
+type Member struct {
+	ID        uint64
+	Name, URL string
+}
+
+// Connect opens conns connections, spread over the endpoints, and chooses a unique prefix. It writes nothing.
+func (o *Options) Connect(ctx context.Context, conns int) (*load.Session, []Member, error) {
+	for _, endpoint := range o.Endpoints {
+		if err := o.probe(ctx, endpoint); err != nil {
+			return nil, nil, fmt.Errorf("cannot reach %s: %w", endpoint, err)
+		}
+	}
+	prefix := o.Prefix + strings.ToLower(rand.Text()[:prefixRandomChars]) + "/"
+	s := &load.Session{Prefix: prefix, Timeout: o.CommandTimeout, Etcdctl: o.command}
+	s.Dial = func() (*clientv3.Client, error) { return o.connect(o.Endpoints...) }
+	members, err := o.open(ctx, s, conns)
+	if err != nil {
+		s.Close()
+		return nil, nil, err
+	}
+	return s, members, nil
+}
+
+func (o *Options) open(ctx context.Context, s *load.Session, conns int) (members []Member, err error) {
+	if members, err = o.identify(ctx, s.Prefix); err != nil {
+		return nil, err
+	}
+	if s.Cluster, err = o.connect(o.Endpoints...); err != nil {
+		return nil, err
+	}
+	for i := range conns {
+		c, err := o.connect(o.Endpoints[i%len(o.Endpoints)])
+		if err != nil {
+			return nil, err
+		}
+		s.Conns = append(s.Conns, c)
+	}
+	call, cancel := context.WithTimeout(ctx, o.CommandTimeout)
+	defer cancel()
+	if list, err := s.Cluster.MemberList(call); err == nil { // without permission, URLs stand in for the names
+		for _, listed := range list.Members {
+			if i := slices.IndexFunc(members, func(m Member) bool { return m.ID == listed.ID }); i >= 0 {
+				members[i].Name = text.Printable(listed.Name)
+			}
+		}
+	}
+	return members, ctx.Err()
+}
+
+// probe returns the reason why an endpoint is unreachable. The etcd client would retry and report only a timeout.
+func (o *Options) probe(ctx context.Context, endpoint string) error {
+	scheme, address, _ := strings.Cut(endpoint, "://")
+	transport := insecure.NewCredentials()
+	if scheme == "https" {
+		transport = credentials.NewTLS(cmp.Or(o.TLS, new(tls.Config)))
+	}
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(transport))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }() // nothing is in flight
+	call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
+	defer cancel()
+	_, err = grpc_health_v1.NewHealthClient(conn).Check(call, &grpc_health_v1.HealthCheckRequest{})
+	asked := connflags.Probe{URL: &url.URL{Scheme: scheme, Host: address}, TLS: o.TLS}
+	switch status.Code(err) {
+	case codes.Unavailable:
+		cause := strings.Trim(strings.TrimPrefix(status.Convert(err).Message(), "connection error: desc = "), `"`)
+		return asked.Explain(ctx, errors.New(cause))
+	case codes.Unimplemented: // also gRPC's code for HTTP's 404
+		if cause := asked.Mistake(ctx); cause != "" {
+			return errors.New(cause)
+		}
+	case codes.DeadlineExceeded:
+		return fmt.Errorf("no response within %v (--dial-timeout)", o.conn.DialTimeout)
+	}
+	return ctx.Err()
+}
+
+// identify checks that all endpoints belong to one cluster and allow access to prefix. Keys written to a second
+// cluster would escape the cleanup.
+func (o *Options) identify(ctx context.Context, prefix string) (members []Member, err error) {
+	var cluster uint64
+	for i, endpoint := range o.Endpoints {
+		c, err := o.connect(endpoint)
+		if err != nil {
+			return nil, err
+		}
+		call, cancel := context.WithTimeout(ctx, o.CommandTimeout)
+		resp, err := c.Get(call, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		cancel()
+		_ = c.Close() // nothing is in flight
+		switch {
+		case errors.Is(err, rpctypes.ErrUserEmpty) && o.Withheld(endpoint) != nil:
+			return nil, o.Withheld(endpoint)
+		case errors.Is(err, rpctypes.ErrUserEmpty):
+			return nil, fmt.Errorf("%s requires authentication: give --user or a client certificate", endpoint)
+		case errors.Is(err, rpctypes.ErrPermissionDenied):
+			return nil, fmt.Errorf("permission denied: the user needs read and write access to the prefix %q; "+
+				"--prefix chooses another", o.Prefix)
+		case err != nil:
+			return nil, fmt.Errorf("read from %s: %w", endpoint, err)
+		case i > 0 && resp.Header.ClusterId != cluster:
+			return nil, fmt.Errorf("%s and %s belong to different clusters", o.Endpoints[0], endpoint)
+		}
+		cluster = resp.Header.ClusterId
+		if !slices.ContainsFunc(members, func(m Member) bool { return m.ID == resp.Header.MemberId }) {
+			members = append(members, Member{ID: resp.Header.MemberId, Name: endpoint, URL: endpoint})
+		}
+	}
+	return members, nil
+}
+
+// CheckQuota refuses a run whose writes could bring a member close to its quota, where the whole cluster stops
+// accepting writes. Members whose status the user may not read are skipped.
+func (o *Options) CheckQuota(ctx context.Context, c *clientv3.Client, growth float64) error {
+	return o.CheckRoom(ctx, c, growth, "Reduce --ops, --keys or --size, or compact the cluster")
+}
+
+// Room returns the largest growth that CheckQuota allows on one member.
+func (o *Options) Room(ctx context.Context, c *clientv3.Client, endpoint string) float64 {
+	used, quota := o.usage(ctx, c, endpoint)
+	return quotaShareMax*quota - used
+}
+
+// usage returns the bytes in a member's database and its quota, which is infinite if it is disabled or not known.
+func (o *Options) usage(ctx context.Context, c *clientv3.Client, endpoint string) (used, quota float64) {
+	call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
+	defer cancel()
+	s, err := c.Status(call, endpoint)
+	if err != nil || s.DbSizeQuota < 0 {
+		return 0, math.Inf(1)
+	}
+	return float64(s.DbSizeInUse), float64(cmp.Or(s.DbSizeQuota, defaultQuota))
+}
+
+// CheckRoom is CheckQuota with another remedy in its error.
+func (o *Options) CheckRoom(ctx context.Context, c *clientv3.Client, growth float64, remedy string) error {
+	for _, endpoint := range o.Endpoints {
+		if used, quota := o.usage(ctx, c, endpoint); growth > 0 && used+growth > quotaShareMax*quota {
+			return fmt.Errorf("this run could add %.0f MiB to the database of %s, which uses %.0f MiB of its "+
+				"%.0f MiB quota\n%s", growth/(1<<20), endpoint, used/(1<<20), quota/(1<<20), remedy)
+		}
+	}
+	return ctx.Err()
+}

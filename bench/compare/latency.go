@@ -1,0 +1,230 @@
+package large
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"sluice/bench/command/flags"
+	"sluice/bench/load/fleet"
+	"sluice/bench/launch"
+	"sluice/bench/internal/paired"
+	"sluice/bench/internal/probe"
+	"sluice/bench/load/puts"
+	"sluice/bench/report/saved"
+	"sluice/bench/internal/scenario"
+	"sluice/bench/process"
+)
+
+const latencyUsage = `Usage: %s compare latency [flags]
+
+Sends puts of 256 bytes at fixed rates through all members, to etcd 3.7.4, Sluice, and Sluice with every request
+traced. Latency counts from when a put was due. A server's line ends at the first rate that it cannot keep up with,
+or at which it drops traces. With --watchers, all watch the leader, and the last on each of ten connections is timed.
+
+All clusters keep running. They take turns for --duration until each has had --requests puts and at least --pairs
+turns. "stolen" is the CPU time that a hypervisor took, which lengthens all tails. To reduce it, use fewer cores.`
+
+const (
+	latencyConnections, latencyInFlight, latencyValueBytes = 6, 256, 256
+	// A server has kept up with a rate if its run took at most overrunMax times as long as planned.
+	overrunMax = 1.05
+	// A server that traces must also deliver this share of its puts as whole traces.
+	wholeMin = 0.999
+	// latencyPause follows every load on every server. Traces have to arrive within it.
+	latencyPause = time.Second
+	roundsMin    = 3
+)
+
+// latencyLoad is the load of one comparison.
+type latencyLoad struct {
+	members, watchers int
+	rates             []int         // ascending, in puts a second
+	duration          time.Duration // of a slice
+	requests          int           // for each server and rate
+}
+
+func (c *comparison) latency(ctx context.Context, args []string) (err error) {
+	var l latencyLoad
+	f := flags.New(c.Bench+" compare latency", fmt.Sprintf(latencyUsage, c.Bench))
+	f.IntVar(&l.members, "members", 3, "`number` of members")
+	f.IntVar(&l.watchers, "watchers", 0, "measure the delay of events to this `number` of watchers of every put instead")
+	f.DurationVar(&l.duration, "duration", 5*time.Second, "length of a turn")
+	f.IntVar(&l.requests, "requests", 10_000, "least `number` of puts for each server and rate")
+	control := f.String("control", "", "also measure this `program`: another build, or \"self\" to see the noise")
+	rates := f.String("rates", "100,500,1000,2000,4000,8000,16000", "ascending `list` of puts a second")
+	report := f.String("report", "", "draw the chart in this `file`: SVG if it ends in .svg, and otherwise HTML")
+	if err := c.parse(f, args); err != nil {
+		return err
+	}
+	if err := l.complete(*rates); err != nil {
+		return err
+	}
+	servers, sink, err := c.serversWithTracing()
+	if err != nil {
+		return err
+	}
+	defer sink.server.Stop()
+	if *control == "self" {
+		*control = servers[0].Program
+	}
+	if *control != "" {
+		servers = append(servers, probe.Server{Name: "control", Program: *control, Flags: c.sluiceFlags})
+	}
+	urls := map[string][]string{}
+	for _, server := range servers {
+		cluster, startErr := c.startWarm(ctx, server, l.members)
+		if startErr != nil {
+			return fmt.Errorf("%s: %w", server.Name, startErr)
+		}
+		defer func() { err = errors.Join(err, cluster.Close()) }()
+		urls[server.Name] = cluster.URLs
+	}
+	measured, err := l.alternate(slices.Sorted(maps.Keys(urls)), c.pairs, func(server string, rate int) (slice, error) {
+		c.progress.Showf("%s, %d puts a second", server, rate)
+		traces := 0
+		if server == "traced" {
+			traces = latencyConnections * l.putsPerConnection(rate)
+		}
+		return l.window(ctx, sink, traces, func() (slice, error) { return l.measure(ctx, urls[server], rate) })
+	})
+	c.progress.Clear()
+	return errors.Join(err, c.reportLatency(l, servers, measured), measured.chart(l).Store(*report))
+}
+
+func (c *comparison) reportLatency(l latencyLoad, servers []probe.Server, measured curves) error {
+	c.results = newResults(l.String())
+	for _, s := range servers {
+		c.results.Runs = append(c.results.Runs, run{Server: s.Name, Flags: s.Flags, Figures: l.figures(measured[s.Name])})
+	}
+	c.out.Linef("%s; p50 / p99 in ms\n", l)
+	c.out.Table(measured.table(l.rates))
+	c.out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", paired.IntervalRoundsMin)
+	c.out.Table(measured.tails(l.rates))
+	for _, server := range servers {
+		for _, rate := range l.rates {
+			if s := measured[server.Name][rate]; s.behind() > 0 {
+				c.out.Linef("At %d puts a second, %s fell behind, failed puts or dropped traces in %d of %d turns.",
+					rate, server.Name, s.behind(), len(s))
+			}
+		}
+	}
+	return errors.Join(c.out.Err(), saved.Write(c.save, &c.results))
+}
+
+// complete reads the value of --rates, and checks the other flags.
+func (l *latencyLoad) complete(rates string) error {
+	least := latencyConnections
+	for text := range strings.SplitSeq(rates, ",") {
+		rate, err := strconv.Atoi(text)
+		if err != nil || rate < least {
+			return fmt.Errorf("--rates must be ascending numbers from %d, but has %q", latencyConnections, text)
+		}
+		l.rates, least = append(l.rates, rate), rate+1
+	}
+	if l.members < 1 || l.watchers < 0 || l.duration < time.Second {
+		return errors.New("--members must be at least 1, --watchers at least 0, and --duration at least 1s")
+	}
+	return nil
+}
+
+func (l latencyLoad) figures(byRate map[int]series) (figures []fleet.Figure) {
+	for _, rate := range l.rates {
+		if s := byRate[rate]; len(s) > 0 && !s.saturated() {
+			name := fmt.Sprintf("%d puts a second: ", rate)
+			figures = append(figures, fleet.Figure{Name: name + "p50, ms", Value: s.quantile(0.5)},
+				fleet.Figure{Name: name + "p99, ms", Value: s.quantile(0.99)},
+				fleet.Figure{Name: name + "stolen, %", Value: s.stolenPercent()})
+		}
+	}
+	return figures
+}
+
+// startWarm starts a cluster and sends it some puts.
+func (c *comparison) startWarm(ctx context.Context, server probe.Server, count int) (*scenario.Cluster, error) {
+	cluster, err := scenario.Start(ctx, members.Config{
+		Program: server.Program, Count: count, Parent: c.dir,
+		Flags: append([]string{scenario.LargeQuota}, server.Flags...),
+	}, nil)
+	if err != nil {
+		return nil, err
+	}
+	warmUp := puts.Load{Connections: latencyConnections, InFlight: 1, ValueBytes: latencyValueBytes, Ops: 300}
+	_, err = warmUp.Run(ctx, cluster.URLs)
+	if err = errors.Join(err, probe.Sleep(ctx, latencyPause)); err != nil {
+		return nil, errors.Join(err, cluster.Close())
+	}
+	return cluster, nil
+}
+
+// alternate gives the servers slices of each rate in turn. A saturated server gets no more. After an error, it returns
+// the complete rounds.
+func (l latencyLoad) alternate(
+	servers []string, pairs int, measure func(server string, rate int) (slice, error),
+) (curves, error) {
+	all := curves{}
+	for _, server := range servers {
+		all[server] = map[int]series{}
+	}
+	for _, rate := range l.rates {
+		perSlice := latencyConnections * l.putsPerConnection(rate)
+		for range max(pairs, roundsMin, (l.requests+perSlice-1)/perSlice) {
+			rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+			var round []slice
+			for _, server := range servers {
+				s, err := measure(server, rate)
+				if err != nil {
+					return all, fmt.Errorf("%s, %d puts a second: %w", server, rate, err)
+				}
+				round = append(round, s)
+			}
+			for i, server := range servers {
+				all[server][rate] = append(all[server][rate], round[i])
+			}
+			servers = slices.DeleteFunc(servers, func(server string) bool { return all[server][rate].saturated() })
+		}
+	}
+	return all, nil
+}
+
+func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (slice, error) {
+	load := puts.Load{
+		Connections: latencyConnections, InFlight: latencyInFlight, ValueBytes: latencyValueBytes,
+		Interval: time.Second / time.Duration(rate), Ops: l.putsPerConnection(rate),
+	}
+	before := process.ReadTicks()
+	writes, latency, err := load.RunWatched(ctx, urls, l.watchers)
+	if err != nil {
+		return slice{}, err
+	}
+	if l.watchers == 0 {
+		latency = &writes.Latency
+	}
+	behind := writes.Failed > 0 || time.Since(writes.Began).Seconds() > overrunMax*l.duration.Seconds()
+	return slice{latency, behind, process.ReadTicks().StolenPercentSince(before)}, nil
+}
+
+func (l latencyLoad) putsPerConnection(rate int) int {
+	return int(l.duration.Seconds()*float64(rate)) / latencyConnections
+}
+
+// window makes one run and the pause after it, which is the same for all servers. Members that deliver fewer than the
+// expected traces count as saturated, because that saves them the work that is being measured.
+func (l latencyLoad) window(
+	ctx context.Context, sink *collector, traces int, run func() (slice, error),
+) (slice, error) {
+	sink.reset(0)
+	p, err := run()
+	err = errors.Join(err, probe.Sleep(ctx, latencyPause))
+	if whole, _, _ := sink.totals(uint8(l.members)); whole < wholeMin*float64(traces) {
+		p.saturated = true
+		err = errors.Join(err, sink.drain(ctx)) // late traces must not count for the next slice
+	}
+	return p, err
+}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/launch"
+	"sluice/bench/internal/probe"
+	"sluice/bench/internal/scenario"
+	"sluice/bench/launch/volumes"
+)
+
+// leaseSeconds outlasts a run, because an idle cluster gets no renewals.
+const leaseSeconds = 24 * 60 * 60
+
+// cluster is one server's members, each on its own volume and with its own client.
+type cluster struct {
+	*scenario.Cluster
+	name    string
+	volumes *volumes.Model
+	clients []client
+	turns   int // so far
+}
+
+type client struct {
+	*clientv3.Client
+	lease clientv3.LeaseID
+}
+
+func startCluster(ctx context.Context, server probe.Server, model *volumes.Model) (_ *cluster, err error) {
+	c := &cluster{name: server.Name, volumes: model}
+	cfg := members.Config{Program: server.Program, Count: memberCount, Flags: server.Flags, Prefix: "sluice-stalls-"}
+	c.Cluster, err = scenario.Start(ctx, cfg, func(described *members.Cluster) error {
+		for i, d := range described.Members {
+			d.Dir = filepath.Join(model.Dir(i), "data")
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range c.Members {
+		connection, err := d.Connect()
+		if err != nil {
+			return nil, errors.Join(err, c.close())
+		}
+		granted, err := connection.Grant(ctx, leaseSeconds)
+		if err != nil {
+			return nil, errors.Join(err, connection.Close(), c.close())
+		}
+		c.clients = append(c.clients, client{connection, granted.ID})
+	}
+	return c, nil
+}
+
+func (c *cluster) close() error {
+	for _, client := range c.clients {
+		_ = client.Close() // all its calls have returned
+	}
+	return c.Close()
+}
+
+// leader waits until every member is healthy and serves its client, and returns the leader's position.
+func (c *cluster) leader(ctx context.Context) (int, error) {
+	if err := c.Await(ctx); err != nil {
+		return 0, err
+	}
+	for _, client := range c.clients {
+		if _, err := client.Get(ctx, "ready"); err != nil {
+			return 0, err
+		}
+	}
+	d, err := c.Cluster.Cluster.Leader(ctx)
+	return slices.Index(c.Members, d), err
+}
+
+// stall runs the stalls of a turn, and returns when the last one has begun.
+func (c *cluster) stall(ctx context.Context, began time.Time, leader int, stalls []stall) error {
+	for _, s := range stalls {
+		if err := probe.Sleep(ctx, time.Until(began.Add(s.at))); err != nil {
+			return err
+		}
+		if err := c.volumes.Stall((leader+s.role)%memberCount, s.length); err != nil {
+			return err
+		}
+	}
+	return nil
+}

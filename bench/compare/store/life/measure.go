@@ -1,0 +1,73 @@
+package life
+
+import (
+	"context"
+	"time"
+
+	"sluice/bench/launch"
+	"sluice/bench/internal/probe"
+)
+
+// leadTime is how long the load runs before a member is stopped or killed.
+const leadTime = 2 * time.Second
+
+// measurement is the timed part of a step.
+type measurement struct {
+	name string
+	// interrupt, if set, runs under load before the time starts.
+	interrupt func() error
+	work      func(context.Context, *meter) error
+}
+
+// measure runs a measurement under load, and prints its row.
+func (t *trial) measure(ctx context.Context, m measurement) error {
+	calls, abandon := context.WithCancel(ctx)
+	defer abandon()
+	l, err := startLoad(calls, t.data, t.member)
+	if err != nil {
+		return err
+	}
+	if m.interrupt != nil {
+		if err = probe.Sleep(ctx, leadTime); err == nil {
+			err = m.interrupt()
+		}
+	}
+	if err != nil {
+		abandon()
+		l.stop()
+		return err
+	}
+	r, kills, used := Row{Step: m.name, FileBytesBefore: fileBytes(t.member)}, t.kills(), newMeter()
+	began := time.Now()
+	l.count()
+	r.Err = t.limited(ctx, func(ctx context.Context) error { return m.work(ctx, used) })
+	r.Time, r.Usage = time.Since(began), used.stop()
+	if exited(t.member) {
+		abandon() // the calls in flight could only time out
+	}
+	l.stop()
+	if r.Err == nil && m.name != "stop" && exited(t.member) { // the calls that waited can exhaust its memory
+		r.Err = members.ExitError(t.member)
+	}
+	r.FileBytes, r.MemoryKills, r.FailedCalls = fileBytes(t.member), t.kills()-kills, l.failed
+	r.WriteP99, r.WriteMax = time.Duration(l.writes.Quantile(0.99)), time.Duration(l.writes.Quantile(1))
+	if r.FileBytesBefore == 0 { // a restore
+		r.FileBytesBefore = r.FileBytes
+	}
+	r.print(t.out, t.server.Name)
+	t.report(r)
+	if l.firstErr != nil && m.name != "crash" && m.name != "stop" && m.name != "restart" && m.name != "restore" {
+		t.notef("first failed call: %v", l.firstErr)
+	}
+	return r.Err
+}
+
+// measureMember measures work that the running member does.
+func (t *trial) measureMember(ctx context.Context, name string, work func(context.Context) error) error {
+	return t.measure(ctx, measurement{name: name, work: func(ctx context.Context, m *meter) error {
+		m.watch(t.member.PID())
+		return t.whileAlive(ctx, work)
+	}})
+}
+
+func (t *trial) kills() int { return t.first.kills() + t.joined.kills() + t.restored.kills() }

@@ -1,0 +1,127 @@
+package life
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"sluice/bench/launch"
+	"sluice/bench/internal/probe"
+	"sluice/bench/process"
+)
+
+func database(d *process.Daemon) string { return filepath.Join(d.Dir, "member", "snap", "db") }
+
+// fileBytes returns the size of a member's database, or 0 if it has none.
+func fileBytes(d *process.Daemon) int64 {
+	info, err := os.Stat(database(d))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+func exited(d *process.Daemon) bool {
+	select {
+	case <-d.Exited():
+		return true
+	default:
+		return false
+	}
+}
+
+// start runs the member in a cgroup, and waits for its first linearizable read. m may be nil.
+func (t *trial) start(ctx context.Context, g cgroup, m *meter, flags ...string) error {
+	t.member.Under, t.member.Extra = g.enter(), slices.Concat(t.flags, flags)
+	if err := t.member.Spawn(); err != nil {
+		return err
+	}
+	if m != nil {
+		m.watch(t.member.PID())
+	}
+	return probe.AwaitRevision(ctx, t.member, 1)
+}
+
+// stop ends the member in order. Unlike with Daemon.Stop, only ctx limits the wait.
+func (t *trial) stop(ctx context.Context) error {
+	if err := t.member.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	select {
+	case <-t.member.Exited():
+	case <-ctx.Done():
+		t.member.Kill()
+		return ctx.Err()
+	}
+	// etcd ends by raising the signal again.
+	if status, _ := t.member.State().Sys().(syscall.WaitStatus); status != 0 && status.Signal() != syscall.SIGTERM {
+		return members.ExitError(t.member)
+	}
+	return nil
+}
+
+// evict empties the page cache of a stopped member. Pages that another cgroup has cached would not count against the
+// limit.
+func (t *trial) evict() error { return process.Evict(t.member.Dir) }
+
+// prepare makes the member serve, if the step needs that. A member that is still starting gets more time.
+func (t *trial) prepare(ctx context.Context, s step) error {
+	switch {
+	case s.startsMember:
+		return nil
+	case !exited(t.member):
+		return probe.AwaitRevision(ctx, t.member, 1)
+	case fileBytes(t.member) == 0:
+		return errors.New("the restore left no database")
+	}
+	began, g := time.Now(), t.current
+	if s.name == "crash" {
+		g = "" // this process is only there to be killed, and starts faster without the limit
+	} else if err := t.evict(); err != nil {
+		return err
+	}
+	if err := t.start(ctx, g, nil); err != nil {
+		return err
+	}
+	t.notef("started in %.1f s, to prepare %s", time.Since(began).Seconds(), s.name)
+	return nil
+}
+
+// startWith starts the member again with the flags of a step, outside the measurement.
+func (t *trial) startWith(ctx context.Context, flags ...string) error {
+	return t.limited(ctx, func(ctx context.Context) error {
+		began := time.Now()
+		if !exited(t.member) {
+			if err := t.stop(ctx); err != nil {
+				return err
+			}
+		}
+		if fileBytes(t.member) == 0 {
+			return errors.New("the restore left no database")
+		}
+		if err := t.start(ctx, t.current, nil, flags...); err != nil {
+			return err
+		}
+		t.notef("restarted in %.1f s", time.Since(began).Seconds())
+		return nil
+	})
+}
+
+// whileAlive runs work, and ends it if the member exits.
+func (t *trial) whileAlive(ctx context.Context, work func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	gone := t.member.Exited()
+	go func() {
+		select {
+		case <-gone:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return probe.Explain(t.member, work(ctx))
+}

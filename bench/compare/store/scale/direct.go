@@ -1,0 +1,85 @@
+package scale
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+
+	"sluice/bench/internal/probe"
+	"sluice/bench/load/lean"
+	"sluice/bench/process"
+	"sluice/stages/wire"
+)
+
+const (
+	// paddingEntries is more than either server keeps in its log by default. The log does not hold the keys of a
+	// direct fill, so a new member must receive a snapshot.
+	paddingEntries = 30_000
+	commitBytes    = 32 << 20
+	recordFill     = 0.9 // as both servers fill the pages of bucket key
+)
+
+// padding is a load of deletes that match no key. Each adds a log entry, but no revision.
+func padding() lean.Load {
+	next := func(_ int, _ time.Time, dst []byte) (string, []byte) {
+		return "/etcdserverpb.KV/DeleteRange", wire.AppendBytesField(dst, 1, []byte("absent"))
+	}
+	return lean.Load{InFlight: 256, Ops: paddingEntries, Next: next}
+}
+
+// PadLog fills a member's log, so that a new member must receive a snapshot.
+func PadLog(ctx context.Context, d *process.Daemon) error {
+	return run(ctx, probe.Address(d), padding())
+}
+
+// writeRecords adds the records that the transactions would create to the database of a stopped member without
+// keys. It returns the size of the database.
+func (s store) writeRecords(ctx context.Context, dataDir string) (size int64, err error) {
+	options := &bolt.Options{NoFreelistSync: true, InitialMmapSize: int(s.databaseBytes())}
+	db, err := bolt.Open(filepath.Join(dataDir, "member", "snap", "db"), 0o600, options)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	puts := s.puts()
+	buffer := make([]byte, 0, 2*commitBytes) // bbolt refers to the values until their commit
+	for written := 0; written < s.keys && err == nil; {
+		err = db.Update(func(tx *bolt.Tx) error {
+			records := tx.Bucket([]byte("key"))
+			if records == nil {
+				return fmt.Errorf("%s has no bucket key", db.Path())
+			}
+			records.FillPercent = recordFill
+			for buffer = buffer[:0]; written < s.keys && len(buffer) < commitBytes; written++ {
+				main, sub := int64(2+written/s.putsPerTxn()), written%s.putsPerTxn()
+				revision := append(binary.BigEndian.AppendUint64(make([]byte, 0, 17), uint64(main)), '_')
+				start := len(buffer)
+				buffer = puts.at(written).appendRecord(buffer, main)
+				if err := records.Put(binary.BigEndian.AppendUint64(revision, uint64(sub)), buffer[start:]); err != nil {
+					return err
+				}
+			}
+			return ctx.Err()
+		})
+	}
+	if err != nil {
+		return 0, err
+	}
+	err = db.View(func(tx *bolt.Tx) error { size = tx.Size(); return nil })
+	return size, err
+}
+
+// appendRecord appends the KeyValue that p creates at revision.
+func (p put) appendRecord(dst []byte, revision int64) []byte {
+	dst = wire.AppendBytesField(dst, 1, p.key)
+	dst = wire.AppendIntField(wire.AppendIntField(wire.AppendIntField(dst, 2, revision), 3, revision), 4, 1)
+	if len(p.value) > 0 {
+		dst = wire.AppendBytesField(dst, 5, p.value)
+	}
+	return wire.AppendIntField(dst, 6, p.lease)
+}

@@ -1,0 +1,324 @@
+// Package compare has the commands that measure Sluice against etcd: compare, interference and check.
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	goruntime "runtime"
+	"runtime/pprof"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/internal/paired"
+	"sluice/bench/internal/probe"
+	"sluice/bench/report/saved"
+	"sluice/bench/report/term"
+	"sluice/bench/process"
+	"sluice/bench/compare/workloads/workload"
+)
+
+// sessionNice holds the nice value of the whole login session, including the members.
+const sessionNice = "/proc/self/autogroup"
+
+// comparison is a run of the compare command.
+type comparison struct {
+	compareOptions
+	ours, theirs workload.Program
+	out          *term.Writer
+	progress     *term.Progress
+	results      Results
+	profiler     process.Profiler // of Sluice
+}
+
+// Run is the compare command.
+func Run(ctx context.Context, h host.Host, args []string) error {
+	o, err := parseCompare(h, "compare", args)
+	if err != nil {
+		return flags.Invalid(err)
+	}
+	return runCompare(ctx, o)
+}
+
+// Interference is the compare command for the interference workload only.
+func Interference(ctx context.Context, h host.Host, args []string) error {
+	o, err := parseCompare(h, "interference", slices.Concat(args, []string{"-only", workload.LongWork}))
+	if err != nil {
+		return flags.Invalid(err)
+	}
+	return runCompare(ctx, o)
+}
+
+func runCompare(ctx context.Context, o compareOptions) (err error) {
+	c := &comparison{
+		compareOptions: o, results: describe(o), out: term.NewWriter(o.Stdout), progress: term.NewProgress(o.Stderr),
+	}
+	defer c.progress.Clear()
+	if err := saved.CheckWritable(o.save, o.report); err != nil {
+		return err
+	}
+	before, err := load(o.against)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(o.dir, "sluice-compare-")
+	if err != nil {
+		return fmt.Errorf("create a data directory: %w", err)
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if err := c.findPrograms(dir); err != nil {
+		return err
+	}
+	if o.ahead {
+		if err := os.WriteFile(sessionNice, []byte("-19"), 0); err != nil {
+			return fmt.Errorf("raise the scheduling priority: %w", err)
+		}
+		defer func() { _ = os.WriteFile(sessionNice, []byte("0"), 0) }() // lowering it is always allowed
+	}
+	stop, err := profileSelf(o.generator)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(c.families(ctx, dir), stop()); err != nil {
+		return err
+	}
+	if len(c.results.Cells) == 0 {
+		return errors.New("no case matches --only and --match")
+	}
+	if o.profile != "" {
+		if err := c.profiler.WriteFile(o.profile); err != nil {
+			return err
+		}
+	}
+	if before != nil {
+		printAgainst(c.out, *before, c.results)
+	}
+	if o.details {
+		c.results.printGateSummary(c.out)
+	}
+	c.results.printRatios(c.out, o.subject())
+	return errors.Join(c.out.Err(), c.results.drawing().Store(o.report), c.results.failures())
+}
+
+// findPrograms finds or builds the two servers.
+func (c *comparison) findPrograms(dir string) (err error) {
+	if !c.alone {
+		tools, err := probe.Etcd(c.Host)
+		if err != nil {
+			return err
+		}
+		c.theirs = workload.Program{Name: "etcd", Path: tools.Etcd, Flags: c.etcdFlags, Env: c.etcdEnv}
+	}
+	c.ours = workload.Program{Name: "sluice", Flags: c.sluiceFlags, Env: c.sluiceEnv}
+	if !c.floor {
+		c.ours.Path, err = c.Program()
+	} else if c.ours.Path, err = process.Floor(dir); errors.Is(err, process.ErrNoSource) {
+		err = errors.New("--floor needs Sluice's source and Go: use 'go run ./bench compare --floor' in a checkout")
+	}
+	return err
+}
+
+// profileSelf begins a CPU profile of this process, none for an empty file name. The returned function ends it.
+func profileSelf(file string) (stop func() error, err error) {
+	if file == "" {
+		return func() error { return nil }, nil
+	}
+	f, err := os.Create(file)
+	if err != nil {
+		return nil, fmt.Errorf("profile the generator: %w", err)
+	}
+	if err := pprof.StartCPUProfile(f); err != nil {
+		return nil, errors.Join(fmt.Errorf("profile the generator: %w", err), f.Close())
+	}
+	return func() error {
+		pprof.StopCPUProfile()
+		return f.Close()
+	}, nil
+}
+
+// describe is the head of the results.
+func describe(o compareOptions) Results {
+	return Results{
+		Format: saved.Format, Began: time.Now().UTC(), Quick: o.quick, Pairs: o.pairs, Settings: o.settings,
+		CPUs: goruntime.NumCPU(), Go: goruntime.Version(),
+		SluiceFlags: o.sluiceFlags, SluiceEnv: o.sluiceEnv, EtcdFlags: o.etcdFlags, EtcdEnv: o.etcdEnv,
+	}
+}
+
+// families runs what was asked for, prints each family's tables and saves all samples after it.
+func (c *comparison) families(ctx context.Context, dir string) error {
+	for _, family := range workload.All(c.settings) {
+		named := slices.Contains(c.only, family.ID)
+		if len(c.only) > 0 && !named || c.quick && family.Asked && !named {
+			continue
+		}
+		first := len(c.results.Cells)
+		for _, group := range family.Groups {
+			group.Cells = slices.DeleteFunc(group.Cells, func(cell workload.Cell) bool { return !c.selects(family, cell) })
+			if len(group.Cells) == 0 {
+				continue
+			}
+			err := c.group(ctx, dir, family, group)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", nameOf(family.ID), err)
+			}
+		}
+		c.progress.Clear()
+		if cells := c.results.Cells[first:]; len(cells) > 0 {
+			printWorkload(c.out, cells, c.details)
+		}
+		if err := errors.Join(c.out.Err(), c.results.store(c.save)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// databaseBytesMax is when members start anew before the next cell, far from the default quota.
+const databaseBytesMax = 800 << 20
+
+// group starts both members and runs all cells of a group. What fails in a cell is kept with it; the members
+// then start anew.
+func (c *comparison) group(ctx context.Context, dir string, family workload.Family, g workload.Group) error {
+	c.progress.Showf("%s: start and fill", nameOf(family.ID))
+	members := []*workload.Member{nil, nil}
+	for i, p := range []workload.Program{c.ours, c.theirs} {
+		if p.Path == "" {
+			members = members[:1]
+			break
+		}
+		g.RTT = c.settings.RTT
+		m, err := workload.Start(ctx, p, dir, g)
+		if errors.Is(err, process.ErrCannotDelay) {
+			for _, cell := range g.Cells {
+				c.results.Cells = append(c.results.Cells, CellResult{
+					Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Gates: cell.Gates,
+					Skipped: err.Error(),
+				})
+			}
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		defer m.Close()
+		members[i] = m
+	}
+	warm := false
+	for i, cell := range g.Cells {
+		for _, m := range members {
+			if i > 0 && m.DatabaseBytes() > databaseBytesMax {
+				if err := m.Reset(ctx); err != nil {
+					return err
+				}
+			}
+		}
+		r := CellResult{
+			Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Gates: cell.Gates, Event: cell.Event,
+		}
+		if c.floor { // in its name, so that no table, drawing or later comparison takes it for Sluice's
+			r.Cell += "; the floor in place of Sluice"
+		}
+		warms := !cell.Alone && !cell.Event
+		err := c.cell(ctx, cell, members, &r, !warm && warms)
+		warm = warm || warms
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil {
+			r.Error = err.Error()
+			for _, m := range members {
+				if gone, log := m.Gone(); gone {
+					r.Error += fmt.Sprintf(" (%s has ended: %s)", m.Name, log[max(0, len(log)-1000):])
+				}
+			}
+			for _, m := range members {
+				if err := m.Reset(ctx); err != nil {
+					return err
+				}
+			}
+		}
+		c.results.Cells = append(c.results.Cells, r)
+	}
+	return nil
+}
+
+// cell runs one cell in ABBA order: what drifts over time then meets both members alike.
+func (c *comparison) cell(
+	ctx context.Context, cell workload.Cell, members []*workload.Member, r *CellResult, warm bool,
+) error {
+	if cell.Prepare != nil {
+		c.progress.Showf("%s: prepare: %s", nameOf(r.Family), cell.Name)
+		if err := cell.Prepare(ctx, members[len(members)-1]); err != nil {
+			return err
+		}
+	}
+	pairs := c.pairs
+	switch {
+	case cell.Event:
+		pairs = c.settings.Trials
+	case cell.Alone:
+		pairs = c.pairsAlone
+	}
+	if warm {
+		c.progress.Showf("%s: warm up: %s", nameOf(r.Family), cell.Name)
+		for _, m := range members {
+			if _, err := cell.Run(ctx, m); err != nil {
+				return fmt.Errorf("%s: %w", m.Name, err)
+			}
+		}
+	}
+	for pair, order := range paired.Rounds(pairs, members...) {
+		for _, m := range order {
+			c.progress.Showf("%s: pair %d of %d, %s: %s", nameOf(r.Family), pair+1, pairs, m.Name, cell.Name)
+			if err := c.settle(ctx); err != nil {
+				return err
+			}
+			sample, err := c.run(ctx, cell, m, m == members[0])
+			if err != nil {
+				return fmt.Errorf("%s: %w", m.Name, err)
+			}
+			if m == members[0] {
+				r.Sluice = append(r.Sluice, sample)
+			} else {
+				r.Etcd = append(r.Etcd, sample)
+			}
+		}
+	}
+	return nil
+}
+
+// run is one run of the cell, profiled if that is asked for and the member is ours.
+func (c *comparison) run(
+	ctx context.Context, cell workload.Cell, m *workload.Member, ours bool,
+) (workload.Sample, error) {
+	if c.profile == "" || !ours || cell.Alone || cell.Event {
+		return cell.Run(ctx, m)
+	}
+	end := m.Profile(ctx, &c.profiler)
+	sample, err := cell.Run(ctx, m)
+	return sample, errors.Join(err, end())
+}
+
+// settle lets the disk finish what the last run has left.
+func (c *comparison) settle(ctx context.Context) error {
+	unix.Sync()
+	pause := 200 * time.Millisecond
+	if c.quick {
+		pause = 50 * time.Millisecond
+	}
+	select {
+	case <-time.After(pause):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

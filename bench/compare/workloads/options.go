@@ -1,0 +1,153 @@
+package compare
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/compare/workloads/workload"
+)
+
+const compareUsage = `Usage: %[1]s compare [flags]
+       %[1]s interference [flags]    (the same as --only interference)
+
+Runs the same workloads against Sluice and etcd 3.7.4, and ends with a table of ratios. All workloads take nearly ` +
+	`two hours. etcd is built on first use, which needs Sluice's source and Go, unless SLUICE_ETCD names a directory ` +
+	`that contains etcd, etcdctl and etcdutl.
+
+In a checkout, 'go run ./bench compare fleet', 'store' and 'quota' compare the loads of large clusters.
+
+Workloads, with their aliases:%[2]s`
+
+type compareOptions struct {
+	host.Host
+	settings    workload.Settings
+	pairs       int
+	pairsAlone  int // of cells that take long
+	quick       bool
+	headline    bool
+	details     bool
+	alone       bool     // without etcd
+	floor       bool     // with the floor program instead of Sluice
+	only        []string // IDs of families; empty is all
+	match       string   // part of a cell's name
+	dir         string   // of the data
+	save        string   // file
+	against     string   // file
+	report      string   // file
+	generator   string   // file for this command's own CPU profile
+	profile     string   // file for Sluice's CPU profile
+	ahead       bool     // run at a high scheduling priority
+	sluiceFlags []string
+	sluiceEnv   []string
+	etcdFlags   []string
+	etcdEnv     []string
+}
+
+func (o *compareOptions) register(f *flags.Set) {
+	f.BoolVar(&o.quick, "quick", false, "short runs, two pairs and a fifth of the keys: about five minutes")
+	f.BoolVar(&o.headline, "headline", false, "run six cases of equal work with the standard client: about eight minutes")
+	f.BoolVar(&o.details, "details", false, "show every metric of every case, and the gates (performance targets)")
+	f.IntVar(&o.pairs, "pairs", 0, "`number` of pairs of runs for each case (default 7, or 2 with --quick)")
+	f.DurationVar(&o.settings.Duration, "duration", 0, "length of a run (default 3s, or 500ms with --quick)")
+	f.IntVar(&o.settings.Ops, "ops", 0, "maximum `number` of requests in a run (default unlimited)")
+	f.IntVar(&o.settings.Divide, "divide", 0,
+		"divide the numbers of keys, watchers and leases by this `factor` (default 1, or 5 with --quick)")
+	f.IntVar(&o.settings.Trials, "trials", 0, "`number` of failovers of each kind (default 20, or 3 with --quick)")
+	f.RTT(&o.settings.RTT)
+	f.BoolVar(&o.alone, "alone", false, "measure only Sluice")
+	f.BoolVar(&o.floor, "floor", false,
+		"instead of Sluice, measure a minimal program that logs and replicates one client's puts")
+	f.StringVar(&o.match, "match", "", "run only the cases whose name contains this `text`")
+	f.StringVar(&o.dir, "dir", "", "create the temporary data directories in this `directory`")
+	f.StringVar(&o.save, "json", "", "save all samples to this `file`")
+	f.StringVar(&o.against, "against", "", "compare with the results that --json saved in this `file`")
+	f.StringVar(&o.report, "report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
+	f.StringVar(&o.generator, "generator-profile", "", "write the load generator's CPU profile to this `file`")
+	f.StringVar(&o.profile, "cpuprofile", "",
+		"write Sluice's CPU profile to this `file`, leaving out runs that start or stop members")
+	f.BoolVar(&o.ahead, "ahead", false, "raise the scheduling priority of this login session (needs privileges)")
+}
+
+func parseCompare(h host.Host, command string, args []string) (compareOptions, error) {
+	o := compareOptions{Host: h}
+	f := flags.New(h.Bench+" "+command, fmt.Sprintf(compareUsage, h.Bench, workloadHelp()))
+	o.register(f)
+	only := f.String("only", "", "comma-separated `workloads` to run, such as put,get (default all)")
+	etcdFlags := f.String("etcd-flags", "", "space-separated `flags` for etcd")
+	etcdEnv := f.String("etcd-env", "", "space-separated `variables` for etcd, such as GOGC=300")
+	sluiceEnv := f.String("sluice-env", "", "space-separated `variables` for Sluice")
+	extra := f.Member()
+	if err := f.Read(args, h.Stdout); err != nil {
+		return o, err
+	}
+	o.sluiceFlags, o.sluiceEnv = extra(), strings.Fields(*sluiceEnv)
+	o.etcdFlags, o.etcdEnv = strings.Fields(*etcdFlags), strings.Fields(*etcdEnv)
+	if o.profile != "" {
+		o.sluiceFlags = append(o.sluiceFlags, "--enable-pprof")
+	}
+	o.fillDefaults()
+	if min(o.pairs, o.settings.Divide, o.settings.Trials) < 1 || o.settings.Duration < 0 || o.settings.Ops < 0 {
+		return o, errors.New("--pairs, --divide, --trials, --duration and --ops must not be negative")
+	}
+	for name := range strings.FieldsFuncSeq(*only, func(r rune) bool { return r == ',' }) {
+		i := slices.IndexFunc(workloadNames(), func(w workloadName) bool {
+			return strings.EqualFold(name, w.name) || strings.EqualFold(name, w.id)
+		})
+		if i < 0 {
+			return o, fmt.Errorf("unknown workload %q; '%s --help' lists them", name, f.Name())
+		}
+		o.only = append(o.only, workloadNames()[i].id)
+	}
+	return o, nil
+}
+
+func (o *compareOptions) fillDefaults() {
+	few := o.quick && o.pairs == 0
+	or := func(v *int, full, quick int) {
+		if *v == 0 {
+			*v = full
+			if o.quick {
+				*v = quick
+			}
+		}
+	}
+	or(&o.pairs, 7, 2)
+	or(&o.settings.Divide, 1, 5)
+	or(&o.settings.Trials, 20, 3)
+	o.pairsAlone = min(o.pairs, 3)
+	if few {
+		o.pairsAlone = 1
+	}
+	if o.headline && !o.quick && o.settings.Duration == 0 && o.settings.Ops == 0 {
+		// Memory is comparable only if both servers do the same work.
+		o.settings.Ops, o.settings.OpsPerClient, o.settings.Duration = 20_000, 2000, time.Minute
+	}
+	if o.settings.Duration == 0 {
+		o.settings.Duration = 3 * time.Second
+		if o.quick {
+			o.settings.Duration = 500 * time.Millisecond
+		}
+	}
+}
+
+// selects reports whether a cell of a chosen family is to be run.
+func (o *compareOptions) selects(family workload.Family, cell workload.Cell) bool {
+	headline := slices.Contains(headlineCells(family.ID), cell.Name)
+	if o.quick && cell.Long || o.floor && !cell.Floor || o.headline && !headline {
+		return false
+	}
+	return strings.Contains(cell.Name, o.match)
+}
+
+// subject names what is compared with etcd.
+func (o *compareOptions) subject() string {
+	if o.floor {
+		return "the floor program"
+	}
+	return "Sluice"
+}

@@ -1,0 +1,298 @@
+// Package traffic is clients of a cluster that write, read, watch and hold leases while the cluster is
+// disturbed, and record what they see for tests/testkit/history to judge.
+//
+// Each client talks to one member, through stock etcd clients, so that every member's answers are judged. An
+// operation that failed is recorded as of unknown outcome: the error may have been made anywhere.
+package traffic
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/tests/testkit/history"
+)
+
+// Config of the clients.
+type Config struct {
+	// Clients of one member each; all and more of them may talk to the same member.
+	Clients []*clientv3.Client
+	// Archive is a client of all members: it collects the changes.
+	Archive  *clientv3.Client
+	Keys     int           // written by all, at least 1
+	Interval time.Duration // from one operation of a client to its next
+	Timeout  time.Duration // of one operation
+	Leases   int           // held at once
+	LeaseTTL int64         // seconds
+	Seed     uint64
+	// Stale makes reads serializable and judges them as linearizable all the same: a planted fault, which the
+	// judge must find.
+	Stale bool
+}
+
+// Traffic is the running clients.
+type Traffic struct {
+	// Fixed at Start.
+	cfg   Config
+	began time.Time
+
+	recorder history.Recorder
+	values   atomic.Int64
+	done     atomic.Int64 // operations that succeeded
+
+	mu      sync.Mutex // guards all below: the archivist, the watchers and the lease holders write
+	changes []history.Change
+	seen    []seen // of each watcher
+	faults  []error
+	leased  map[string]int64 // for the key of each current lease, a revision before its put
+
+	clients, watchers, archivist      sync.WaitGroup
+	quit, quitWatchers, quitArchivist context.CancelFunc
+}
+
+// Start begins with clients, watchers and lease holders, whose own contexts end with ctx. The store must
+// be at revision 1.
+func Start(ctx context.Context, cfg Config) *Traffic {
+	t := &Traffic{cfg: cfg, began: time.Now(), leased: map[string]int64{}}
+	watching, quitWatchers := context.WithCancel(ctx)
+	working, quit := context.WithCancel(ctx)
+	archiving, quitArchivist := context.WithCancel(ctx)
+	t.quit, t.quitWatchers, t.quitArchivist = quit, quitWatchers, quitArchivist
+	t.archivist.Go(func() { t.archive(archiving) })
+	t.seen = make([]seen, 2*len(cfg.Clients))
+	for i, c := range cfg.Clients {
+		t.clients.Go(func() { t.work(working, i, c) })
+		t.watchers.Go(func() { t.watch(watching, c, &t.seen[2*i]) })
+		t.seen[2*i+1].key = t.key(i % cfg.Keys)
+		t.watchers.Go(func() { t.watch(watching, c, &t.seen[2*i+1]) })
+	}
+	for i := range cfg.Leases {
+		t.clients.Go(func() { t.hold(working, i) })
+	}
+	return t
+}
+
+// Done is how many operations have succeeded.
+func (t *Traffic) Done() int64 { return t.done.Load() }
+
+// Report is what a run has left to judge.
+type Report struct {
+	Operations []history.Operation
+	Watches    []history.Watch
+	Changes    []history.Change // from revision 2 on
+	Last       int64            // the store's revision after the last operation; leases may have ended since
+}
+
+// Stop ends the clients, waits until the watches have seen the last revision, for at most patience, and
+// returns what was recorded. The cluster must be whole again.
+func (t *Traffic) Stop(ctx context.Context, patience time.Duration) (Report, error) {
+	t.quit()
+	t.clients.Wait()
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	last, err := t.lastRevision(ctx)
+	if err == nil {
+		err = t.settle(ctx, last)
+	}
+	t.quitWatchers()
+	t.watchers.Wait()
+	if err == nil {
+		err = t.await(ctx, t.furthest(last)) // what any watch has seen
+	}
+	t.quitArchivist()
+	t.archivist.Wait()
+	r := Report{Last: last}
+	r.Operations, r.Watches = t.recorder.Taken()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r.Changes = t.changes
+	if err == nil && len(t.faults) > 0 {
+		err = t.faults[0]
+	}
+	return r, err
+}
+
+// settle waits until the archive and all watches have come to rev. Whoever has not come so far when ctx ends is
+// found by Judge.
+func (t *Traffic) settle(ctx context.Context, rev int64) error {
+	if err := t.await(ctx, rev); err != nil {
+		return err
+	}
+	for !t.watched(rev) && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil
+}
+
+// await waits until the archive has come to rev.
+func (t *Traffic) await(ctx context.Context, rev int64) error {
+	for !t.archived(rev) {
+		if ctx.Err() != nil {
+			return fmt.Errorf("the archive has not come to revision %d: %w", rev, ctx.Err())
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil
+}
+
+func (t *Traffic) lastRevision(ctx context.Context) (int64, error) {
+	for {
+		call, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
+		r, err := t.cfg.Archive.Get(call, "k")
+		cancel()
+		if err == nil {
+			return r.Header.Revision, nil
+		}
+		if ctx.Err() != nil {
+			return 0, fmt.Errorf("read the last revision: %w", err)
+		}
+	}
+}
+
+// Judge returns an error unless everything that the report holds is as etcd promises.
+func (r Report) Judge(patience time.Duration) error {
+	if err := history.Durable(r.Operations, r.Changes, 0); err != nil {
+		return err
+	}
+	for _, w := range r.Watches {
+		until := r.Last
+		if w.Cut {
+			until = 0
+		}
+		if err := history.Watched(w, r.Changes, until); err != nil {
+			return err
+		}
+	}
+	return history.Linearizable(r.Operations, r.Changes, patience)
+}
+
+func (t *Traffic) now() int64       { return int64(time.Since(t.began)) }
+func (t *Traffic) key(i int) string { return fmt.Sprint("k", i) }
+func (t *Traffic) value() string    { return fmt.Sprint("v", t.values.Add(1)) }
+func (t *Traffic) report(err error) { t.mu.Lock(); t.faults = append(t.faults, err); t.mu.Unlock() }
+
+// work is one client: operations of all kinds, one after the other.
+func (t *Traffic) work(ctx context.Context, id int, c *clientv3.Client) {
+	rng := rand.New(rand.NewPCG(t.cfg.Seed, uint64(id)))
+	pace := time.NewTicker(t.cfg.Interval)
+	defer pace.Stop()
+	mods := map[string]int64{} // as last seen
+	for {
+		select {
+		case <-pace.C:
+		case <-ctx.Done():
+			return
+		}
+		o := history.Operation{Client: id, Request: t.request(rng, mods), Call: t.now()}
+		call, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
+		answer, err := t.do(call, c, o.Request)
+		cancel()
+		o.Return = t.now()
+		if err == nil {
+			o.Outcome, o.Response = history.Known, answer
+			t.done.Add(1)
+			remember(mods, o)
+		} else if o.Request.Kind == history.Get {
+			continue
+		}
+		t.recorder.Operation(o)
+	}
+}
+
+func (t *Traffic) request(rng *rand.Rand, mods map[string]int64) history.Request {
+	key := t.key(rng.IntN(t.cfg.Keys))
+	switch rng.IntN(10) {
+	case 0:
+		return history.Request{Kind: history.Delete, Key: key}
+	case 1:
+		return history.Request{Kind: history.Get}
+	case 2, 3, 4:
+		return history.Request{Kind: history.Get, Key: key}
+	case 5, 6:
+		return history.Request{Kind: history.Txn, Key: key, Mod: mods[key], Then: []history.Write{
+			{Key: key, Value: t.value()}, {Key: "pair", Value: t.value()},
+		}}
+	default:
+		return history.Request{Kind: history.Put, Then: []history.Write{{Key: key, Value: t.value()}}}
+	}
+}
+
+func remember(mods map[string]int64, o history.Operation) {
+	switch {
+	case o.Request.Kind == history.Put, o.Request.Kind == history.Txn && o.Response.Succeeded:
+		mods[o.Request.Then[0].Key] = o.Response.Revision
+	case o.Request.Kind == history.Delete:
+		delete(mods, o.Request.Key)
+	case len(o.Response.KVs) == 0:
+		delete(mods, o.Request.Key)
+	}
+	for _, kv := range o.Response.KVs {
+		mods[kv.Key] = kv.Mod
+	}
+}
+
+// do carries a request out.
+func (t *Traffic) do(ctx context.Context, c *clientv3.Client, r history.Request) (history.Response, error) {
+	switch r.Kind {
+	case history.Put:
+		a, err := c.Put(ctx, r.Then[0].Key, r.Then[0].Value)
+		if err != nil {
+			return history.Response{}, err
+		}
+		return history.Response{Revision: a.Header.Revision}, nil
+	case history.Delete:
+		a, err := c.Delete(ctx, r.Key)
+		if err != nil {
+			return history.Response{}, err
+		}
+		return history.Response{Revision: a.Header.Revision, Deleted: a.Deleted}, nil
+	case history.Get:
+		key, options := r.Key, []clientv3.OpOption(nil)
+		if t.cfg.Stale {
+			options = append(options, clientv3.WithSerializable())
+		}
+		if key == "" {
+			key, options = "\x00", append(options, clientv3.WithFromKey())
+		}
+		a, err := c.Get(ctx, key, options...)
+		if err != nil {
+			return history.Response{}, err
+		}
+		return history.Response{Revision: a.Header.Revision, KVs: kvs(a.Kvs)}, nil
+	case history.Txn:
+		return transact(ctx, c, r)
+	}
+	panic(fmt.Sprintf("traffic: unknown kind %d", r.Kind))
+}
+
+func transact(ctx context.Context, c *clientv3.Client, r history.Request) (history.Response, error) {
+	var then []clientv3.Op
+	for _, w := range r.Then {
+		then = append(then, clientv3.OpPut(w.Key, w.Value))
+	}
+	a, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.Key), "=", r.Mod)).
+		Then(then...).Else(clientv3.OpGet(r.Key)).Commit()
+	if err != nil {
+		return history.Response{}, err
+	}
+	out := history.Response{Revision: a.Header.Revision, Succeeded: a.Succeeded}
+	if !a.Succeeded {
+		out.KVs = kvs(a.Responses[0].GetResponseRange().Kvs)
+	}
+	return out, nil
+}
+
+func kvs(list []*pb.KeyValue) (out []history.KV) {
+	for _, kv := range list {
+		out = append(out, history.KV{
+			Key: string(kv.Key), Value: string(kv.Value), Create: kv.CreateRevision, Mod: kv.ModRevision, Version: kv.Version,
+		})
+	}
+	return out
+}
