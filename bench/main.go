@@ -6,4 +6,4 @@ import (
 	"sluice/bench/benchmarks"
 )
 
-func main() { os.Exit(developer.Main(os.Args[1:])) }
+func main() { os.Exit(benchmarks.Main(os.Args[1:])) }

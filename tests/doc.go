@@ -20,7 +20,7 @@
 //   - tests/guest -kubelet: kubeadm's pod and the chart.
 //   - tests/soak -soak 2h: lost writes and leaks under faults.
 //   - tests/deterministic -mutants: that the simulator finds removed safeguards; full checks one.
-//   - bench/compare/workloads -check-perf s: etcdctl check perf, on a quiet machine.
+//   - tests/overhead -check-perf s: etcdctl check perf, on a quiet machine.
 //   - tests/observe -noise 10: the cost of a blocked log or collector.
 //   - tests/browser -slow-disk 200ms: that the page names a slow disk.
 //

@@ -1,6 +1,6 @@
 // Package developer is the program that "go run ./bench" runs. It has the commands of "sluice bench", and adds those
 // that need a checkout, because they build etcd.
-package developer
+package benchmarks
 
 import (
 	"context"
@@ -10,19 +10,21 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sluice/bench/internal/app"
-	"sluice/bench/compare/workloads"
+	"sluice/bench/command"
 	"sluice/bench/command/host"
 	"sluice/bench/compare"
-	"sluice/bench/compare/store/scale"
+	"sluice/bench/compare/faults"
 	"sluice/bench/compare/shapes"
+	"sluice/bench/compare/store/scale"
+	"sluice/bench/compare/workloads"
+	"sluice/bench/diagnoses"
 	"sluice/bench/process"
 )
 
 var commands = []host.Command{
 	{Name: "compare", Summary: "compare Sluice with etcd", Run: runCompare},
-	{Name: "interference", Summary: "measure short requests during long operations", Run: compare.Interference},
-	{Name: "check", Summary: "run etcdctl check perf and check datascale", Run: compare.Check},
+	{Name: "interference", Summary: "measure short requests during long operations", Run: workloads.Interference},
+	{Name: "diagnoses", Summary: "score the diagnoses on hidden faults", Run: diagnoses.Command},
 	{Name: "shapes", Summary: "look for unusual loads that cost more than on etcd", Run: shapes.Run},
 	{Name: "scale", Summary: "measure a store of millions of keys", Run: scale.Run},
 }
@@ -33,14 +35,17 @@ func Main(args []string) int {
 	h := host.Host{
 		Bench: "bench", Local: "bench local", Stdout: os.Stdout, Stderr: os.Stderr, Program: sluice, Commands: commands,
 	}
-	return app.Run("bench", h, app.Bench, args)
+	return command.Run("bench", h, command.Dispatch, args)
 }
 
 func runCompare(ctx context.Context, h host.Host, args []string) error {
-	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		return large.Compare(ctx, h, args)
+	if len(args) > 0 && args[0] == "faults" {
+		return faults.Run(ctx, h, args[1:])
 	}
-	return compare.Run(ctx, h, args)
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		return compare.Compare(ctx, h, args)
+	}
+	return workloads.Run(ctx, h, args)
 }
 
 // sluice returns the program to measure: SLUICE_PROGRAM, a build of the source, or else an installed one.

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/bench/command/measure"
-	"sluice/bench/report/saved"
 	"sluice/bench/process"
+	"sluice/bench/report/saved"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
@@ -207,10 +207,10 @@ func TestMistakesAreExplained(t *testing.T) {
 		wantAll(t, start(t, nil, strings.Fields(args)...).finish(2), want)
 	}
 	for args, want := range map[string]string{
-		"bench --sluice-flags --nope": "member m1 exited (exit status 2): flag provided but not defined",
-		"bench --endpoints " + closed: "connection refused",
-		"./bench compare --quick":     "needs Sluice's source and Go",
-		"./bench check":               "needs Sluice's source and Go",
+		"bench --sluice-flags --nope":                                  "member m1 exited (exit status 2): flag provided but not defined",
+		"bench --endpoints " + closed:                                  "connection refused",
+		"./bench compare --quick":                                      "needs Sluice's source and Go",
+		"./bench diagnoses":                                            "needs Sluice's source and Go",
 		"bench sweep --vary pre-vote=true,false --endpoints " + closed: "cannot change while a member runs",
 	} {
 		wantAll(t, start(t, []string{"XDG_CACHE_HOME=" + t.TempDir()}, strings.Fields(args)...).finish(1), want)
@@ -219,7 +219,7 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestEveryCommandHasHelp(t *testing.T) {
 	t.Parallel()
-	for _, command := range []string{"local", "bench", "bench sweep", "./bench compare", "./bench check"} {
+	for _, command := range []string{"local", "bench", "bench sweep", "./bench compare", "./bench diagnoses"} {
 		wantAll(t, start(t, nil, strings.Fields(command+" --help")...).finish(0),
 			"Usage: "+strings.Replace("sluice "+command, "sluice ./", "", 1), "--sluice-flags")
 	}

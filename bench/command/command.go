@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 
-	"sluice/bench/internal/app"
 	"sluice/bench/command/host"
 	"sluice/bench/command/local"
 )
@@ -22,13 +21,13 @@ const (
 // Local runs sluice local and returns its exit code.
 func Local(args []string, stdout, stderr io.Writer) int {
 	h := self(stdout, stderr)
-	return app.Run(h.Local, h, local.Run, args)
+	return Run(h.Local, h, local.Run, args)
 }
 
 // Bench runs sluice bench and returns its exit code.
 func Bench(args []string, stdout, stderr io.Writer) int {
 	h := self(stdout, stderr)
-	return app.Run(h.Bench, h, app.Bench, args)
+	return Run(h.Bench, h, Dispatch, args)
 }
 
 func self(stdout, stderr io.Writer) host.Host {

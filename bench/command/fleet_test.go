@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/load/fleet"
 	"sluice/bench/command/measure"
+	"sluice/bench/load/fleet"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )

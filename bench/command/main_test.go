@@ -31,7 +31,7 @@ const asDeveloper = "RUN_AS_BENCH"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asDeveloper) != "" {
-		os.Exit(developer.Main(os.Args[1:]))
+		os.Exit(benchmarks.Main(os.Args[1:]))
 	}
 	testkit.Main(m)
 }

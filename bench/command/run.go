@@ -1,5 +1,4 @@
-// Package app dispatches the benchmark's commands. It owns the process-wide state: signals and the environment.
-package app
+package command
 
 import (
 	"context"
@@ -26,8 +25,8 @@ import (
 // Command runs with the arguments after its name. When ctx is canceled, it cleans up and returns.
 type Command func(ctx context.Context, h host.Host, args []string) error
 
-// Bench runs the command that its first argument names, by default stages.
-func Bench(ctx context.Context, h host.Host, args []string) error {
+// Dispatch runs the command that its first argument names, by default stages.
+func Dispatch(ctx context.Context, h host.Host, args []string) error {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
 		return measure.Stages(ctx, h, args)
 	}
@@ -64,6 +63,9 @@ func Run(name string, h host.Host, command Command, args []string) int {
 	err := command(ctx, h, args)
 	if err == nil || errors.Is(err, flag.ErrHelp) {
 		return 0
+	}
+	if status, ok := errors.AsType[host.ExitStatus](err); ok {
+		return int(status)
 	}
 	text := err.Error()
 	if ctx.Err() != nil {

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"sluice/bench/command/measure"
-	"sluice/bench/report/saved"
 	"sluice/bench/process"
+	"sluice/bench/report/saved"
 	"sluice/server/cli/tune"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"

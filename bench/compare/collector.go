@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 // collector is an OTLP collector that only counts, so that it leaves the machine to the members.
@@ -135,7 +135,7 @@ func (c *collector) drain(ctx context.Context) error {
 		if time.Since(latest) > quiet {
 			return nil
 		}
-		if err := probe.Sleep(ctx, 100*time.Millisecond); err != nil {
+		if err := sleep.OrError(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}

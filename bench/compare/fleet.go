@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"context"
@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/command/measure"
-	"sluice/bench/report/page"
-	"sluice/bench/internal/probe"
-	"sluice/bench/report/term"
+	"sluice/bench/launch"
 	"sluice/bench/launch/volumes"
+	"sluice/bench/load/fleet"
 	"sluice/bench/process"
+	"sluice/bench/report/page"
+	"sluice/bench/report/term"
 )
 
 // searchPeriod is the default period of a search, whose result is then confirmed with a full one.
@@ -76,7 +76,7 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 	}
 	report := page.Page{Title: "Sluice and etcd as the store of a Kubernetes cluster"}
 	report.Section("What was run", load, "Machine: "+measure.Hardware())
-	err = c.each(ctx, load, func(server probe.Server) (run, error) {
+	err = c.each(ctx, load, func(server launch.Server) (run, error) {
 		o := o
 		if server.Name == "etcd" && *etcdStart > 0 {
 			o.Nodes = *etcdStart
@@ -120,7 +120,7 @@ func (c *comparison) finishFleet(report *page.Page, file string) error {
 }
 
 func (c *comparison) runFleet(
-	ctx context.Context, o fleet.Options, count int, server probe.Server,
+	ctx context.Context, o fleet.Options, count int, server launch.Server,
 ) (*fleet.Result, error) {
 	r, err := c.start(ctx, o, count, server)
 	if err != nil {
@@ -139,7 +139,7 @@ func (c *comparison) runFleet(
 }
 
 // start starts the members of one server.
-func (c *comparison) start(ctx context.Context, o fleet.Options, count int, s probe.Server) (*fleet.Runner, error) {
+func (c *comparison) start(ctx context.Context, o fleet.Options, count int, s launch.Server) (*fleet.Runner, error) {
 	o.Progress = func(line string) { c.progress.Showf("%s, %s", s.Name, line) }
 	return fleet.Start(ctx, o, fleet.Launch{
 		Program: s.Program, Count: count, Flags: s.Flags, Parent: c.dir,

@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"context"
@@ -12,14 +12,13 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/launch"
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/fleet"
 	"sluice/bench/load/puts"
-	"sluice/bench/report/saved"
-	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
+	"sluice/bench/report/saved"
+	"sluice/bench/stats"
+	"sluice/internal/sleep"
 )
 
 const latencyUsage = `Usage: %s compare latency [flags]
@@ -75,7 +74,7 @@ func (c *comparison) latency(ctx context.Context, args []string) (err error) {
 		*control = servers[0].Program
 	}
 	if *control != "" {
-		servers = append(servers, probe.Server{Name: "control", Program: *control, Flags: c.sluiceFlags})
+		servers = append(servers, launch.Server{Name: "control", Program: *control, Flags: c.sluiceFlags})
 	}
 	urls := map[string][]string{}
 	for _, server := range servers {
@@ -98,14 +97,14 @@ func (c *comparison) latency(ctx context.Context, args []string) (err error) {
 	return errors.Join(err, c.reportLatency(l, servers, measured), measured.chart(l).Store(*report))
 }
 
-func (c *comparison) reportLatency(l latencyLoad, servers []probe.Server, measured curves) error {
+func (c *comparison) reportLatency(l latencyLoad, servers []launch.Server, measured curves) error {
 	c.results = newResults(l.String())
 	for _, s := range servers {
 		c.results.Runs = append(c.results.Runs, run{Server: s.Name, Flags: s.Flags, Figures: l.figures(measured[s.Name])})
 	}
 	c.out.Linef("%s; p50 / p99 in ms\n", l)
 	c.out.Table(measured.table(l.rates))
-	c.out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", paired.IntervalRoundsMin)
+	c.out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", stats.IntervalRoundsMin)
 	c.out.Table(measured.tails(l.rates))
 	for _, server := range servers {
 		for _, rate := range l.rates {
@@ -147,17 +146,17 @@ func (l latencyLoad) figures(byRate map[int]series) (figures []fleet.Figure) {
 }
 
 // startWarm starts a cluster and sends it some puts.
-func (c *comparison) startWarm(ctx context.Context, server probe.Server, count int) (*scenario.Cluster, error) {
-	cluster, err := scenario.Start(ctx, members.Config{
+func (c *comparison) startWarm(ctx context.Context, server launch.Server, count int) (*launch.Running, error) {
+	cluster, err := launch.Start(ctx, launch.Config{
 		Program: server.Program, Count: count, Parent: c.dir,
-		Flags: append([]string{scenario.LargeQuota}, server.Flags...),
+		Flags: append([]string{launch.LargeQuota}, server.Flags...),
 	}, nil)
 	if err != nil {
 		return nil, err
 	}
 	warmUp := puts.Load{Connections: latencyConnections, InFlight: 1, ValueBytes: latencyValueBytes, Ops: 300}
 	_, err = warmUp.Run(ctx, cluster.URLs)
-	if err = errors.Join(err, probe.Sleep(ctx, latencyPause)); err != nil {
+	if err = errors.Join(err, sleep.OrError(ctx, latencyPause)); err != nil {
 		return nil, errors.Join(err, cluster.Close())
 	}
 	return cluster, nil
@@ -221,7 +220,7 @@ func (l latencyLoad) window(
 ) (slice, error) {
 	sink.reset(0)
 	p, err := run()
-	err = errors.Join(err, probe.Sleep(ctx, latencyPause))
+	err = errors.Join(err, sleep.OrError(ctx, latencyPause))
 	if whole, _, _ := sink.totals(uint8(l.members)); whole < wholeMin*float64(traces) {
 		p.saturated = true
 		err = errors.Join(err, sink.drain(ctx)) // late traces must not count for the next slice

@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/compare/store/life"
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/fleet"
 	"sluice/bench/report/saved"
 )
 
@@ -65,7 +65,7 @@ func (c *comparison) life(ctx context.Context, o lifeOptions) error {
 	}
 	servers, err := c.servers()
 	if err == nil && (!c.alone || !slices.Contains(o.Skipped, "etcd-opens")) {
-		o.Etcd, err = probe.Etcd(c.Host)
+		o.Etcd, err = launch.Etcd(c.Host)
 	}
 	if err != nil {
 		return err

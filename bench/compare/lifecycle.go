@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"context"
@@ -12,10 +12,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
+	"sluice/bench/load/fleet"
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 )
@@ -44,7 +42,7 @@ func (c *comparison) lifecycle(ctx context.Context, args []string) error {
 		return errors.New("--keys must be at least 1")
 	}
 	load := fmt.Sprintf("Three members with %d MB of values", *keys*lifecycleValueBytes/1e6)
-	return c.each(ctx, load, func(server probe.Server) (run, error) {
+	return c.each(ctx, load, func(server launch.Server) (run, error) {
 		figures, err := measureLifecycle(ctx, server, c.dir, *keys)
 		for _, figure := range figures {
 			c.out.Linef("  %s: %s", figure.Name, number(figure.Value))
@@ -53,22 +51,22 @@ func (c *comparison) lifecycle(ctx context.Context, args []string) error {
 	})
 }
 
-func measureLifecycle(ctx context.Context, server probe.Server, dir string, keys int) (_ []fleet.Figure, err error) {
+func measureLifecycle(ctx context.Context, server launch.Server, dir string, keys int) (_ []fleet.Figure, err error) {
 	auto := server.Name != "etcd"
-	cfg := members.Config{
-		Program: server.Program, Count: 3, Parent: dir, Flags: slices.Concat([]string{scenario.LargeQuota}, server.Flags),
+	cfg := launch.Config{
+		Program: server.Program, Count: 3, Parent: dir, Flags: slices.Concat([]string{launch.LargeQuota}, server.Flags),
 	}
 	if auto {
-		cfg.Flags = append(cfg.Flags, probe.AutoState)
+		cfg.Flags = append(cfg.Flags, launch.AutoState)
 	}
 	began := time.Now()
-	c, err := scenario.Start(ctx, cfg, nil)
+	c, err := launch.Start(ctx, cfg, nil)
 	if err != nil {
 		return nil, err
 	}
 	founding := time.Since(began)
 	defer func() { err = errors.Join(err, c.Close()) }()
-	if err := scenario.Fill(ctx, c.Client, keys, 16, 10, func(i int) clientv3.Op {
+	if err := launch.Fill(ctx, c.Client, keys, 16, 10, func(i int) clientv3.Op {
 		value := make([]byte, lifecycleValueBytes)
 		_, _ = rand.Read(value) // never fails
 		return clientv3.OpPut(fmt.Sprintf("key/%08d", i), string(value))
@@ -97,7 +95,7 @@ type replacement struct {
 
 // replaceFollower deletes a follower's data, and times replace, which returns when that member is a healthy voter.
 func replaceFollower(
-	ctx context.Context, c *scenario.Cluster, replace func(*process.Daemon) error,
+	ctx context.Context, c *launch.Running, replace func(*process.Daemon) error,
 ) (r replacement, err error) {
 	d := c.Members[slices.IndexFunc(c.Members, func(d *process.Daemon) bool { return d != c.Leader })]
 	d.Kill()
@@ -114,7 +112,7 @@ func replaceFollower(
 	go func(began time.Time) {
 		err := replace(d)
 		if err == nil {
-			err = probe.AwaitVoter(ctx, d)
+			err = launch.AwaitVoter(ctx, d)
 		}
 		r.took = time.Since(began)
 		done <- err
@@ -130,7 +128,7 @@ func replaceFollower(
 	return r, err
 }
 
-func replaceByHand(ctx context.Context, c *scenario.Cluster, d *process.Daemon) error {
+func replaceByHand(ctx context.Context, c *launch.Running, d *process.Daemon) error {
 	old, err := c.ID(ctx, d)
 	if err != nil {
 		return err

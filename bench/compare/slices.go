@@ -1,10 +1,9 @@
-package large
+package compare
 
 import (
 	"fmt"
 	"math"
 
-	"sluice/bench/internal/paired"
 	"sluice/bench/stats"
 )
 
@@ -50,13 +49,13 @@ func (s series) quantile(q float64) float64 {
 	return float64(all.Quantile(q)) / 1e6
 }
 
-// tailRatio is paired.TailRatio, or NaN if either server has no p99.
+// tailRatio is stats.TailRatio, or NaN if either server has no p99.
 func tailRatio(over, under series) (ratio, low, high float64) {
 	ratio = over.quantile(0.99) / under.quantile(0.99)
 	if math.IsNaN(ratio) {
 		return ratio, ratio, ratio
 	}
-	return paired.TailRatio(over.latencies(), under.latencies())
+	return stats.TailRatio(over.latencies(), under.latencies())
 }
 
 func (s series) latencies() (all []*stats.Histogram) {
@@ -71,7 +70,7 @@ func tailRatioText(over, under series) string {
 	if math.IsNaN(ratio) {
 		return "-"
 	}
-	if len(over) < paired.IntervalRoundsMin {
+	if len(over) < stats.IntervalRoundsMin {
 		return fmt.Sprintf("%.2f", ratio)
 	}
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", ratio, low, high)

@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
-	"sluice/bench/internal/probe"
 	"sluice/bench/compare/store/scale"
+	"sluice/bench/launch"
+	"sluice/bench/load/fleet"
 	"sluice/bench/process"
 )
 
@@ -63,7 +63,7 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 		return func() { after = process.DeviceIO(d.Dir) }, err
 	}
 	load := fmt.Sprintf("%d keys with values of about %d bytes", u.Keys, u.ValueBytes)
-	return c.each(ctx, load, func(server probe.Server) (run, error) {
+	return c.each(ctx, load, func(server launch.Server) (run, error) {
 		restart, compaction, err := u.Measure(ctx, server, c.dir, c.out)
 		return run{Figures: []fleet.Figure{
 			{Name: fmt.Sprintf("compaction of %d revisions, s", u.Revisions), Value: compaction.Wall.Seconds()},

@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"context"
@@ -9,16 +9,14 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/launch"
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/fleet"
 	"sluice/bench/load/puts"
-	"sluice/bench/report/saved"
-	"sluice/bench/internal/scenario"
-	"sluice/bench/report/term"
 	"sluice/bench/process"
+	"sluice/bench/report/saved"
+	"sluice/bench/report/term"
 	"sluice/bench/stats"
+	"sluice/internal/sleep"
 )
 
 const tracingUsage = `Usage: %s compare tracing [flags]
@@ -35,7 +33,7 @@ type tracingLoad struct {
 	exportDelay time.Duration
 }
 
-var tracingLoads = []scenario.Scenario[tracingLoad]{
+var tracingLoads = []flags.Scenario[tracingLoad]{
 	{Name: "200", About: "200 puts a second", Load: tracingLoad{perSecond: 200}},
 	{Name: "1500", About: "1,500 puts a second", Load: tracingLoad{perSecond: 1500}},
 	{Name: "puts", About: "puts at saturation"},
@@ -56,7 +54,7 @@ func (c *comparison) tracing(ctx context.Context, args []string) error {
 	if *duration < time.Second {
 		return errors.New("--duration must be at least 1s")
 	}
-	loads, err := scenario.Select(tracingLoads, *only, "load")
+	loads, err := flags.Select(tracingLoads, *only, "load")
 	if err != nil {
 		return err
 	}
@@ -67,7 +65,7 @@ func (c *comparison) tracing(ctx context.Context, args []string) error {
 	defer sink.server.Stop()
 	c.results = newResults("tracing")
 	runs := map[[2]string][]tracingRun{} // by load and server
-	for _, order := range paired.Rounds(c.pairs, servers...) {
+	for _, order := range stats.Rounds(c.pairs, servers...) {
 		for _, server := range order {
 			results, err := c.runTracing(ctx, server, sink, loads, *duration)
 			c.progress.Clear()
@@ -94,7 +92,7 @@ func (c *comparison) tracing(ctx context.Context, args []string) error {
 }
 
 // serversWithTracing adds a Sluice that traces every request to the servers. The caller must stop its collector.
-func (c *comparison) serversWithTracing() ([]probe.Server, *collector, error) {
+func (c *comparison) serversWithTracing() ([]launch.Server, *collector, error) {
 	servers, err := c.servers()
 	if err != nil {
 		return nil, nil, err
@@ -109,11 +107,11 @@ func (c *comparison) serversWithTracing() ([]probe.Server, *collector, error) {
 }
 
 func (c *comparison) runTracing(
-	ctx context.Context, server probe.Server, sink *collector, loads []scenario.Scenario[tracingLoad], d time.Duration,
+	ctx context.Context, server launch.Server, sink *collector, loads []flags.Scenario[tracingLoad], d time.Duration,
 ) (results []tracingRun, err error) {
-	cluster, err := scenario.Start(ctx, members.Config{
+	cluster, err := launch.Start(ctx, launch.Config{
 		Program: server.Program, Count: tracingMembers, Parent: c.dir,
-		Flags: append([]string{scenario.LargeQuota}, server.Flags...),
+		Flags: append([]string{launch.LargeQuota}, server.Flags...),
 	}, nil)
 	if err != nil {
 		return nil, err
@@ -134,7 +132,7 @@ func (c *comparison) runTracing(
 }
 
 func (l tracingLoad) measure(
-	ctx context.Context, cluster *scenario.Cluster, sink *collector, d time.Duration,
+	ctx context.Context, cluster *launch.Running, sink *collector, d time.Duration,
 ) (tracingRun, error) {
 	load := puts.Load{Connections: tracingMembers, InFlight: 22, ValueBytes: 1000, Duration: d, Reads: l.reads}
 	if l.perSecond > 0 {
@@ -143,7 +141,7 @@ func (l tracingLoad) measure(
 	sink.reset(l.exportDelay)
 	before, errBefore := cpuTime(cluster.Members)
 	result, err := load.Run(ctx, cluster.URLs)
-	err = errors.Join(errBefore, err, probe.Sleep(ctx, time.Second), sink.drain(ctx))
+	err = errors.Join(errBefore, err, sleep.OrError(ctx, time.Second), sink.drain(ctx))
 	after, errAfter := cpuTime(cluster.Members)
 	if result.Failed > 0 {
 		err = errors.Join(err, fmt.Errorf("%d requests failed", result.Failed))
@@ -164,15 +162,15 @@ func cpuTime(daemons []*process.Daemon) (sum time.Duration, _ error) {
 	return sum, nil
 }
 
-func tracingTable(loads []scenario.Scenario[tracingLoad], runs map[[2]string][]tracingRun) term.Table {
+func tracingTable(loads []flags.Scenario[tracingLoad], runs map[[2]string][]tracingRun) term.Table {
 	t := term.Table{Keys: 1, Head: []string{
 		"load", "per second", "whole", "spans", "bytes", "CPU, µs", "/ Sluice", "/ etcd",
 	}}
 	cpu := func(r tracingRun) float64 { return r.cpuMicros }
 	for _, load := range loads {
 		traced := runs[[2]string{load.Name, "traced"}]
-		median := func(of func(tracingRun) float64) string { return number(stats.Median(scenario.Column(traced, of))) }
-		whole := slices.Min(scenario.Column(traced, func(r tracingRun) float64 { return r.whole }))
+		median := func(of func(tracingRun) float64) string { return number(stats.Median(stats.Column(traced, of))) }
+		whole := slices.Min(stats.Column(traced, func(r tracingRun) float64 { return r.whole }))
 		row := []string{
 			load.About, median(func(r tracingRun) float64 { return r.perSecond }), fmt.Sprintf("%.2f %%", 100*whole),
 			median(func(r tracingRun) float64 { return r.spans }), median(func(r tracingRun) float64 { return r.bytes }),
@@ -181,7 +179,7 @@ func tracingTable(loads []scenario.Scenario[tracingLoad], runs map[[2]string][]t
 		for _, server := range []string{"Sluice", "etcd"} {
 			ratio := "-"
 			if other := runs[[2]string{load.Name, server}]; other != nil {
-				ratio = scenario.Ratio(scenario.Column(traced, cpu), scenario.Column(other, cpu))
+				ratio = term.Ratio(stats.Column(traced, cpu), stats.Column(other, cpu))
 			}
 			row = append(row, ratio)
 		}

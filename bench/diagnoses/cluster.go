@@ -1,4 +1,4 @@
-package trial
+package diagnoses
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ const password = "trial"
 
 // cluster is the members of one trial.
 type cluster struct {
-	*members.Cluster
+	*launch.Cluster
 	plan
 	collector  *collector
 	journal    journal
@@ -53,7 +53,7 @@ func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
 	if !c.saturating && c.fault != flood { // otherwise only the slow requests are traced
 		flags = append(flags, "--distributed-tracing-sampling-rate=1000000")
 	}
-	c.Cluster, err = members.New(members.Config{
+	c.Cluster, err = launch.New(launch.Config{
 		Program: cfg.Program, Count: c.members, Parent: "/dev/shm", Prefix: "sluice-trial-",
 		Links: causes[c.fault] == cause.Network || c.incident != nil && c.incident.links,
 	})
@@ -61,7 +61,7 @@ func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	for i, d := range c.Members {
-		if d.Output, err = os.Create(filepath.Join(c.Dir, members.LogName(d))); err != nil {
+		if d.Output, err = os.Create(filepath.Join(c.Dir, launch.LogName(d))); err != nil {
 			return err
 		}
 		c.logs = append(c.logs, d.Output)

@@ -44,4 +44,4 @@
 // before any tool is asked, if a hypervisor takes 5% of the CPU time.
 //
 // Package tests/testkit/trials keeps recorded trials, which this package's tests score again.
-package trial
+package diagnoses

@@ -1,4 +1,4 @@
-package trial
+package diagnoses
 
 import (
 	"context"
@@ -18,7 +18,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/internal/sleep"
 )
 
 // injection is a fault at work. It lasts until its context ends.
@@ -75,7 +76,7 @@ func (f *injection) slowSyncs(ctx context.Context) error {
 		<-ctx.Done()
 	}
 	f.setSyncs(make([]time.Duration, f.members))
-	return probe.Sleep(ctx, 2*time.Second+rand.N(time.Second))
+	return sleep.OrError(ctx, 2*time.Second+rand.N(time.Second))
 }
 
 func (f *injection) setRoundTrip(d time.Duration) {
@@ -102,7 +103,7 @@ func (f *injection) repeat(ctx context.Context, step func() error) {
 
 func (f *injection) pause(ctx context.Context) error {
 	d := f.Members[f.target]
-	if err := probe.Sleep(ctx, f.delay/2+rand.N(f.delay)); err != nil {
+	if err := sleep.OrError(ctx, f.delay/2+rand.N(f.delay)); err != nil {
 		return err
 	}
 	if err := d.Signal(syscall.SIGSTOP); err != nil {
@@ -123,7 +124,7 @@ func (f *injection) flood(ctx context.Context) error {
 		for key := range writers / f.conns {
 			f.repeat(ctx, func() error {
 				if _, err := client.Put(ctx, fmt.Sprint("/flood/", key), value); err != nil {
-					return probe.Sleep(ctx, 5*backoff)
+					return sleep.OrError(ctx, 5*backoff)
 				}
 				return nil
 			})
@@ -134,7 +135,7 @@ func (f *injection) flood(ctx context.Context) error {
 
 // watch opens watchers of all keys. It avoids etcd's client, which would buffer their events without limit.
 func (f *injection) watch(ctx context.Context) error {
-	conn, err := grpc.NewClient(probe.Address(f.Members[f.target]), grpc.WithInitialWindowSize(1<<16),
+	conn, err := grpc.NewClient(launch.Address(f.Members[f.target]), grpc.WithInitialWindowSize(1<<16),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return err

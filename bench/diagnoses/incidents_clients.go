@@ -1,4 +1,4 @@
-package trial
+package diagnoses
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 // This file has the incidents' data and additional clients.
@@ -30,7 +30,7 @@ func (f *injection) loop(ctx context.Context, clients int, pause time.Duration, 
 	for i := range clients {
 		f.repeat(ctx, func() error {
 			f.journal.time(ctx, func() error { return call(i) })
-			return probe.Sleep(ctx, pause)
+			return sleep.OrError(ctx, pause)
 		})
 	}
 }
@@ -203,7 +203,7 @@ func lockAndBackUp(ctx context.Context, f *injection) error {
 			return err
 		}
 		_, err = io.Copy(io.Discard, snapshot)
-		return errors.Join(err, snapshot.Close(), probe.Sleep(ctx, 2*time.Second))
+		return errors.Join(err, snapshot.Close(), sleep.OrError(ctx, 2*time.Second))
 	})
 	return f.contend(ctx, client)
 }

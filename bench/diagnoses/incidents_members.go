@@ -1,4 +1,4 @@
-package trial
+package diagnoses
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"sluice/bench/internal/probe"
 	"sluice/internal/ports"
+	"sluice/internal/sleep"
 )
 
 // This file has the incidents' faults of members, links and disks.
@@ -52,7 +52,7 @@ func slowDatabase(c *cluster, member int) error {
 // afterDelay ends a fault once the plan's delay has passed.
 func (f *injection) afterDelay(ctx context.Context, end func() error) {
 	f.running.Go(func() error {
-		if probe.Sleep(ctx, f.delay) != nil {
+		if !sleep.For(ctx, f.delay) {
 			return nil
 		}
 		if err := end(); ctx.Err() == nil {
@@ -95,7 +95,7 @@ func freezeAndResume(ctx context.Context, f *injection) error {
 func hangAndTransfer(ctx context.Context, f *injection) error {
 	d := f.Members[f.target]
 	f.afterDelay(ctx, func() error {
-		if err := errors.Join(d.Signal(syscall.SIGCONT), probe.Sleep(ctx, time.Second)); err != nil {
+		if err := errors.Join(d.Signal(syscall.SIGCONT), sleep.OrError(ctx, time.Second)); err != nil {
 			return err
 		}
 		return f.makeLeader(ctx, f.target)
@@ -169,7 +169,7 @@ func losePackets(ctx context.Context, f *injection) error {
 				f.Links.DelayOneWay(name(from), name(to), retransmission)
 				time.Sleep(f.every)
 				f.Links.DelayOneWay(name(from), name(to), 0)
-				return probe.Sleep(ctx, rand.N(2*lossEvery))
+				return sleep.OrError(ctx, rand.N(2*lossEvery))
 			})
 		}
 	}

@@ -1,4 +1,4 @@
-package trial
+package diagnoses
 
 import (
 	"context"
@@ -13,7 +13,8 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/internal/sleep"
 	"sluice/tests/testkit/trials"
 )
 
@@ -127,13 +128,13 @@ func distrustCertificate(ctx context.Context, f *injection) error {
 // probePorts opens and closes connections, as a load balancer's checks do. Those are no attempts of a client.
 func probePorts(ctx context.Context, f *injection) error {
 	d := f.Members[f.target]
-	for _, address := range []string{f.tlsAddress, probe.Address(d), strings.TrimPrefix(d.Peer, "http://")} {
+	for _, address := range []string{f.tlsAddress, launch.Address(d), strings.TrimPrefix(d.Peer, "http://")} {
 		f.repeat(ctx, func() error {
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 			if err != nil {
 				return err
 			}
-			return errors.Join(conn.Close(), probe.Sleep(ctx, rejectedPause))
+			return errors.Join(conn.Close(), sleep.OrError(ctx, rejectedPause))
 		})
 	}
 	return nil

@@ -1,13 +1,13 @@
-package trial
+package diagnoses
 
 import (
 	"context"
 	"math/rand/v2"
 	"time"
 
-	"sluice/bench/internal/probe"
 	"sluice/internal/cause"
 	"sluice/internal/condition"
+	"sluice/internal/sleep"
 	"sluice/tests/testkit/trials"
 )
 
@@ -53,7 +53,7 @@ func drawCrashes(p *plan, rng *rand.Rand) {
 // for as long.
 func crashRepeatedly(ctx context.Context, f *injection) error {
 	for range 3 {
-		if err := probe.Sleep(ctx, f.delay); err != nil {
+		if err := sleep.OrError(ctx, f.delay); err != nil {
 			return err
 		}
 		for i, d := range f.Members {
@@ -61,7 +61,7 @@ func crashRepeatedly(ctx context.Context, f *injection) error {
 				d.Kill()
 			}
 		}
-		if err := probe.Sleep(ctx, f.delay); err != nil {
+		if err := sleep.OrError(ctx, f.delay); err != nil {
 			return err
 		}
 		for i, d := range f.Members {

@@ -1,4 +1,4 @@
-package trial
+package diagnoses
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -111,10 +111,10 @@ func (c *cluster) run(ctx context.Context, clients []*clientv3.Client) {
 			continue
 		}
 		running.Go(func() {
-			for m.timed() && probe.Sleep(ctx, backoff) == nil {
+			for m.timed() && sleep.For(ctx, backoff) {
 				c.journal.time(ctx, func() error { return m.call(ctx, clients[0].ActiveConnection()) })
 			}
-			for probe.Sleep(ctx, time.Second) == nil {
+			for sleep.For(ctx, time.Second) {
 				_ = m.call(ctx, clients[0].ActiveConnection()) // it only must not pass for slowness
 			}
 		})
@@ -173,7 +173,7 @@ func (j *journal) time(ctx context.Context, call func() error) {
 	j.calls = append(j.calls, finishedCall{time.Now(), time.Since(sent), err != nil, failed})
 	j.mu.Unlock()
 	if failed {
-		_ = probe.Sleep(ctx, backoff) // the caller notices a cancellation
+		_ = sleep.OrError(ctx, backoff) // the caller notices a cancellation
 	}
 }
 

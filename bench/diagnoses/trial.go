@@ -1,4 +1,4 @@
-package trial
+package diagnoses
 
 import (
 	"context"
@@ -10,8 +10,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/server/cli/tune"
 	"sluice/tests/testkit/trials"
@@ -117,7 +117,7 @@ func (o *outcome) hasFailed() bool { return o.during.failures >= 5 }
 
 // measure begins the fault, and returns when the tools are to be asked.
 func (f *injection) measure(ctx context.Context, o *outcome) error {
-	if err := probe.Sleep(ctx, warmUp+f.quiet); err != nil {
+	if err := sleep.OrError(ctx, warmUp+f.quiet); err != nil {
 		return err
 	}
 	o.since = time.Now()
@@ -131,7 +131,7 @@ func (f *injection) measure(ctx context.Context, o *outcome) error {
 	if err := f.begin(acting); err != nil {
 		return err
 	}
-	err := probe.Sleep(ctx, f.askAfter)
+	err := sleep.OrError(ctx, f.askAfter)
 	lasts := time.Since(o.since)
 	o.sampled = f.journal.between(o.since, lasts-recordDelay)
 	if f.course == finished {
@@ -153,7 +153,7 @@ func (c *cluster) followAdvice(ctx context.Context, o *outcome) error {
 	if _, err := c.shell(ctx, o.advice.Command); err != nil {
 		return err
 	}
-	err := probe.Sleep(ctx, 500*time.Millisecond+curedFor) // first for the requests in flight
+	err := sleep.OrError(ctx, 500*time.Millisecond+curedFor) // first for the requests in flight
 	o.cured = c.journal.between(time.Now().Add(-curedFor), curedFor)
 	if o.cured.rate < 1.1*o.during.rate && 10*o.cured.mean > 9*o.during.mean || o.cured.failed > o.during.failed+0.01 {
 		o.scores[byAdvice] = wrong

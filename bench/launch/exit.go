@@ -1,4 +1,4 @@
-package members
+package launch
 
 import (
 	"encoding/json"

@@ -1,8 +1,8 @@
-// Package members launches the Sluice or etcd processes of every benchmark, and of the local command, on loopback.
+// Package launch starts the Sluice or etcd processes of every benchmark, and of the local command, on loopback.
 //
 // New describes a cluster. The caller may then adjust its members, starts them with Start or StartWatched, and calls
 // Stop in the end.
-package members
+package launch
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package probe
+package launch
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/command/host"
-	"sluice/bench/launch"
 	"sluice/bench/process"
 )
 
@@ -66,7 +65,7 @@ func poll(ctx context.Context, d *process.Daemon, interval time.Duration, check 
 		select {
 		case <-time.After(interval):
 		case <-d.Exited():
-			return members.ExitError(d)
+			return ExitError(d)
 		case <-ctx.Done():
 			return errors.Join(ctx.Err(), err)
 		}
@@ -101,7 +100,7 @@ func Explain(d *process.Daemon, err error) error {
 	}
 	select {
 	case <-d.Exited():
-		return members.ExitError(d)
+		return ExitError(d)
 	case <-time.After(100 * time.Millisecond): // connections break just before the process ends
 		return err
 	}

@@ -1,4 +1,4 @@
-package scenario
+package launch
 
 import (
 	"context"
@@ -7,31 +7,30 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
 )
 
 // LargeQuota keeps the database quota out of a measurement.
 const LargeQuota = "--quota-backend-bytes=8589934592"
 
-// Cluster is the running members of a scenario.
-type Cluster struct {
-	*members.Cluster
+// Running is a started cluster with a client of its leader.
+type Running struct {
+	*Cluster
 	Leader *process.Daemon
 	Client *clientv3.Client // of the leader
 	URLs   []string         // the leader's first
 }
 
 // Start starts a cluster, which the caller must close. prepare, unless nil, adjusts the members before they start.
-func Start(ctx context.Context, cfg members.Config, prepare func(*members.Cluster) error) (_ *Cluster, err error) {
-	c := &Cluster{}
-	if c.Cluster, err = members.New(cfg); err != nil {
+func Start(ctx context.Context, cfg Config, prepare func(*Cluster) error) (_ *Running, err error) {
+	c := &Running{}
+	if c.Cluster, err = New(cfg); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(probe.Explain(c.Members[0], err), c.Close())
+			err = errors.Join(Explain(c.Members[0], err), c.Close())
 		}
 	}()
 	if prepare != nil {
@@ -52,7 +51,7 @@ func Start(ctx context.Context, cfg members.Config, prepare func(*members.Cluste
 }
 
 // Close ends the members and removes their data.
-func (c *Cluster) Close() error {
+func (c *Running) Close() error {
 	if c.Client != nil {
 		_ = c.Client.Close() // all its calls have returned
 	}
@@ -61,7 +60,7 @@ func (c *Cluster) Close() error {
 
 // Fill makes the writes op(0) to op(n-1), perRequest at a time. A single client makes them in order.
 func Fill(ctx context.Context, kv clientv3.KV, n, clients, perRequest int, op func(i int) clientv3.Op) error {
-	return probe.Parallel(ctx, clients, (n+perRequest-1)/perRequest, func(ctx context.Context, r int) error {
+	return loop.Parallel(ctx, clients, (n+perRequest-1)/perRequest, func(ctx context.Context, r int) error {
 		var ops []clientv3.Op
 		for i := r * perRequest; i < min((r+1)*perRequest, n); i++ {
 			ops = append(ops, op(i))

@@ -1,6 +1,4 @@
-// Package probe has what the memory, shapes and scale benchmarks share: it finds the two servers, waits for a member,
-// and measures the CPU time and peak memory of its process. It needs Linux.
-package probe
+package launch
 
 import (
 	"context"

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"sluice/bench/command/flags"
 	"sluice/bench/load/puts"
-	"sluice/bench/internal/scenario"
 	"sluice/bench/stats"
 )
 
@@ -30,9 +30,9 @@ func extremes(mailboxes ...string) (sizes []string) {
 	return sizes
 }
 
-func loads() []scenario.Scenario[load] {
+func loads() []flags.Scenario[load] {
 	steady := putLoad(puts.Load{Connections: 48, InFlight: 8, ValueBytes: 256, Duration: duration})
-	return []scenario.Scenario[load]{
+	return []flags.Scenario[load]{
 		{Name: "clients", About: "4,000 clients put on 500 connections", Load: load{
 			sizes: extremes("propose", "replicate", "persist", "apply"),
 			run:   putLoad(puts.Load{Connections: 500, InFlight: 8, ValueBytes: 256, Duration: duration}),

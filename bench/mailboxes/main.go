@@ -6,14 +6,6 @@
 //
 //	go run ./bench/mailboxes
 //	go run ./bench/mailboxes -only watchers -set mailbox-watch=1,mailbox-watch=16 -rounds 9
-//
-// The sweep instead tries every mailbox and batch limit under puts, at three round trips and two value sizes, and
-// under a crowd of 13,824 requests. It takes about 15 minutes, changes the sizes at run time, and says which defaults
-// lose. It continues from the results in its file, so delete that to start again.
-//
-//	go run ./bench/mailboxes -sweep sweep.json
-//	go run ./bench/mailboxes -sweep /tmp/one.json -only 2ms-small -set mailbox-apply
-//	go run ./bench/mailboxes -draw sweep.json mailboxes.svg
 package main
 
 import (
@@ -25,34 +17,23 @@ import (
 	"os"
 	"strings"
 
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/scenario"
+	"sluice/bench/command/flags"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
 
 func main() {
-	only := flag.String("only", "", "loads, or conditions of the sweep, separated by commas (default all)")
+	only := flag.String("only", "", "loads, separated by commas (default all)")
 	set := flag.String("set", "", "sizes to try instead of each load's own: name=value,...; "+
-		"program=PATH tries another program. With -sweep: the settings to try")
+		"program=PATH tries another program")
 	rounds := flag.Int("rounds", 5, "runs per size")
 	verbose := flag.Bool("v", false, "print every run with its advice")
-	save := flag.String("sweep", "", "run the sweep, and save its results in this `file`")
-	saved := flag.String("draw", "", "draw the sweep's results in this `file` as the SVG file that the argument names")
 	flag.Parse()
-	scenario.Main("mailboxes", func(ctx context.Context) error {
-		if *saved != "" {
-			if flag.NArg() != 1 {
-				return errors.New("-draw needs the results and the picture's file name")
-			}
-			return draw(*saved, flag.Arg(0))
-		}
+	flags.Main("mailboxes", func(ctx context.Context) error {
 		program, err := process.Sluice()
 		if err != nil {
 			return err
-		}
-		if *save != "" {
-			return sweep(ctx, program, *only, *set, *save)
 		}
 		return run(ctx, program, *only, strings.FieldsFunc(*set, func(r rune) bool { return r == ',' }), *rounds, *verbose)
 	})
@@ -62,7 +43,7 @@ func run(ctx context.Context, program, only string, sizes []string, rounds int, 
 	if rounds < 1 {
 		return errors.New("-rounds must be positive")
 	}
-	chosen, err := scenario.Select(loads(), only, "load")
+	chosen, err := flags.Select(loads(), only, "load")
 	if err != nil {
 		return err
 	}
@@ -87,9 +68,9 @@ func run(ctx context.Context, program, only string, sizes []string, rounds int, 
 }
 
 // runLoad measures each size of a load, and prints its table. After an error, that has the runs so far.
-func runLoad(out io.Writer, s scenario.Scenario[load], rounds int, measure func(size string) (result, error)) error {
+func runLoad(out io.Writer, s flags.Scenario[load], rounds int, measure func(size string) (result, error)) error {
 	results := map[string][]result{}
-	for round, order := range paired.Rounds(rounds, append([]string{defaults}, s.Load.sizes...)...) {
+	for round, order := range stats.Rounds(rounds, append([]string{defaults}, s.Load.sizes...)...) {
 		for _, size := range order {
 			r, err := measure(size)
 			if err != nil {
@@ -112,7 +93,7 @@ func logRun(log io.Writer, name string, r result) {
 // defaults is the size of the runs that change nothing.
 const defaults = "defaults"
 
-func report(w io.Writer, s scenario.Scenario[load], results map[string][]result) {
+func report(w io.Writer, s flags.Scenario[load], results map[string][]result) {
 	if len(results) == 0 {
 		return
 	}
@@ -126,7 +107,7 @@ func report(w io.Writer, s scenario.Scenario[load], results map[string][]result)
 		{" ms", func(r result) float64 { return r.eventMillis }},
 		{" MiB", func(r result) float64 { return r.peakMiB }},
 	}
-	out := scenario.Report{Out: w, Widths: []int{-28, 17, 17, 17, 17, 17, 7, 6}}
+	out := term.Report{Out: w, Widths: []int{-28, 17, 17, 17, 17, 17, 7, 6}}
 	out.Linef("\n%s: %s", s.Name, s.About)
 	out.Row("size", "writes", "p99 of writes", "delivered writes", "p99 of events", "peak memory", "failed", "named")
 	for _, size := range append([]string{defaults}, s.Load.sizes...) {
@@ -135,12 +116,12 @@ func report(w io.Writer, s scenario.Scenario[load], results map[string][]result)
 		}
 		cells := []string{size}
 		for _, m := range measures {
-			usual := scenario.Column(results[defaults], m.of)
+			usual := stats.Column(results[defaults], m.of)
 			cell := fmt.Sprintf("%.0f%s", stats.Median(usual), m.unit)
 			if stats.Median(usual) == 0 {
 				cell = "-"
 			} else if size != defaults {
-				cell = scenario.Ratio(scenario.Column(results[size], m.of), usual)
+				cell = term.Ratio(stats.Column(results[size], m.of), usual)
 			}
 			cells = append(cells, cell)
 		}

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 	"sluice/server/cli/tune"
 )
@@ -37,9 +35,9 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 		flags = append([]string{"--tune=" + size}, flags...)
 	}
 	var setDelays []func(time.Duration)
-	c, err := scenario.Start(ctx, members.Config{
+	c, err := launch.Start(ctx, launch.Config{
 		Program: program, Count: 3, Flags: flags, RTT: 2 * l.linkDelay, Prefix: "sluice-mailboxes-",
-	}, func(c *members.Cluster) error {
+	}, func(c *launch.Cluster) error {
 		for _, d := range c.Members {
 			if l.syncDelay > 0 {
 				setDelays = append(setDelays, d.ControlSyncs())
@@ -69,7 +67,7 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 	for _, d := range c.Members {
 		memory, err := process.ReadMemory(d.PID())
 		if err != nil {
-			return r, probe.Explain(d, err)
+			return r, launch.Explain(d, err)
 		}
 		r.peakMiB = max(r.peakMiB, float64(memory.Peak)/(1<<20))
 	}

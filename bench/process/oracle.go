@@ -35,15 +35,6 @@ func Oracle() (Tools, error) { return oracle() }
 // too, where the reference is right, is a wrong test.
 func Sluice() (string, error) { return sluice() }
 
-// Floor builds the command floor into dir and returns its path. It starts like a daemon.
-func Floor(dir string) (string, error) {
-	path, err := filepath.Abs(filepath.Join(dir, "floor"))
-	if err != nil {
-		return "", err
-	}
-	return path, build(Root(), path, "./bench/floor")
-}
-
 // CleanUp removes the daemon that Sluice has built, when nobody will start it any more.
 func CleanUp() {
 	if dir := built.Load(); dir != nil {

@@ -66,3 +66,11 @@ func Bootstrap(v []float64) (low, high float64) {
 	slices.Sort(medians)
 	return medians[resamples*25/1000], medians[resamples*975/1000-1]
 }
+
+// Column returns one figure of each run.
+func Column[Run any](runs []Run, of func(Run) float64) (values []float64) {
+	for _, r := range runs {
+		values = append(values, of(r))
+	}
+	return values
+}

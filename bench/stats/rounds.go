@@ -1,5 +1,4 @@
-// Package paired orders the runs of a comparison so that drift in the machine's speed favours no side.
-package paired
+package stats
 
 import (
 	"iter"

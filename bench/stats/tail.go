@@ -1,10 +1,8 @@
-package paired
+package stats
 
 import (
 	"math/rand/v2"
 	"slices"
-
-	"sluice/bench/stats"
 )
 
 // IntervalRoundsMin is the fewest rounds for which TailRatio's interval holds. With fewer, it is too narrow.
@@ -12,10 +10,10 @@ const IntervalRoundsMin = 20
 
 // TailRatio returns the ratio of two sides' p99 over all rounds, with its 95% bootstrap interval. It resamples whole
 // rounds, because one stall delays many requests.
-func TailRatio(over, under []*stats.Histogram) (ratio, low, high float64) {
+func TailRatio(over, under []*Histogram) (ratio, low, high float64) {
 	const resamples = 1000
 	of := func(pick func(i int) int) float64 {
-		var a, b stats.Histogram
+		var a, b Histogram
 		for i := range over {
 			round := pick(i)
 			a.Add(over[round])

@@ -18,3 +18,11 @@ func For(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+// OrError is like For, but returns the cause if ctx ends first.
+func OrError(ctx context.Context, d time.Duration) error {
+	if For(ctx, d) {
+		return nil
+	}
+	return context.Cause(ctx)
+}

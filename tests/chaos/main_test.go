@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/traffic"
 )
 
 var (

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/traffic"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/persist/wal"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit/wait"
 )
 

@@ -14,8 +14,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/traffic"
 )
 
 const comparedPass = `"kind":"compared"` // in the log line of a pass that agreed with a majority

@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -17,7 +17,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding/gzip"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
@@ -39,7 +40,7 @@ func deadline(t *testing.T) context.Context {
 // peakDuring returns the highest anonymous memory of d while work runs.
 func peakDuring(t *testing.T, d *process.Daemon, work func() error) int64 {
 	t.Helper()
-	used, err := probe.Measure(t.Context(), d, func(context.Context) error { return work() })
+	used, err := launch.Measure(t.Context(), d, func(context.Context) error { return work() })
 	check(t, err)
 	return used.Anonymous
 }
@@ -66,7 +67,7 @@ func (f flood) connect(t *testing.T, d *process.Daemon) []pb.KVClient {
 func (f flood) run(ctx context.Context, clients []pb.KVClient) (int64, error) {
 	var accepted atomic.Int64
 	value := make([]byte, f.valueBytes)
-	err := probe.Parallel(ctx, f.puts, f.writers, func(ctx context.Context, i int) error {
+	err := loop.Parallel(ctx, f.puts, f.writers, func(ctx context.Context, i int) error {
 		put := &pb.PutRequest{Key: fmt.Append(nil, "k", i%8), Value: value}
 		for {
 			_, err := clients[i%len(clients)].Put(ctx, put, f.options...)
@@ -145,7 +146,7 @@ func TestFloodOnEveryMemberStaysWithinTheLimit(t *testing.T) {
 		clients := f.connect(t, m)
 		floods.Go(func() error {
 			var accepted int64
-			used, err := probe.Measure(ctx, m, func(ctx context.Context) (err error) {
+			used, err := launch.Measure(ctx, m, func(ctx context.Context) (err error) {
 				accepted, err = f.run(ctx, clients)
 				return err
 			})

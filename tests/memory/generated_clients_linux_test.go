@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -14,8 +14,10 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 // clients runs n clients at once, each on its own connection. Their flow-control windows are small and fixed, so what
@@ -23,8 +25,8 @@ import (
 func clients(
 	ctx context.Context, d *process.Daemon, n int, do func(context.Context, *grpc.ClientConn, int) error,
 ) error {
-	return probe.Parallel(ctx, n, n, func(ctx context.Context, i int) error {
-		conn, err := grpc.NewClient(probe.Address(d), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	return loop.Parallel(ctx, n, n, func(ctx context.Context, i int) error {
+		conn, err := grpc.NewClient(launch.Address(d), grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(1<<20),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30)))
 		if err != nil {
@@ -36,7 +38,7 @@ func clients(
 
 // digest takes the time that a client needs for a response.
 func (l load) digest(ctx context.Context, response proto.Message) error {
-	return probe.Sleep(ctx, time.Duration(proto.Size(response))*time.Second/time.Duration(l.bytesPerSecond))
+	return sleep.OrError(ctx, time.Duration(proto.Size(response))*time.Second/time.Duration(l.bytesPerSecond))
 }
 
 // watch returns once the watcher is created.
@@ -115,7 +117,7 @@ func (l load) read(ctx context.Context, conn *grpc.ClientConn, _ int) error {
 	}
 	request.Limit = l.keysIn(bytes / callers)
 	key := []byte(prefix(0) + "0")
-	return probe.Parallel(ctx, callers, callers, func(ctx context.Context, _ int) error {
+	return loop.Parallel(ctx, callers, callers, func(ctx context.Context, _ int) error {
 		response, err := kv.Txn(ctx, &pb.TxnRequest{
 			Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{}}},
 			Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key}}}},
@@ -183,7 +185,7 @@ func compactInSteps(ctx context.Context, c *clientv3.Client, from, to int64, n i
 	step := (to-from)/int64(n+1) + 1
 	for revision := from + step; revision < to && err == nil; revision += step {
 		_, err = c.Compact(ctx, revision)
-		err = errors.Join(err, probe.Sleep(ctx, gap))
+		err = errors.Join(err, sleep.OrError(ctx, gap))
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -15,8 +15,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
@@ -133,7 +135,7 @@ func (r *trial) run() {
 			if err == nil && after > before+retainedBytesMax {
 				err = fmt.Errorf("the heap of %s has grown from %d to %d MiB", d.Name, before>>20, after>>20)
 				r.t.Log(err, "at", d.Client)
-				return errors.Join(err, probe.Sleep(ctx, 500*time.Millisecond)) // collections are expensive
+				return errors.Join(err, sleep.OrError(ctx, 500*time.Millisecond)) // collections are expensive
 			}
 			return err
 		})
@@ -146,7 +148,7 @@ func (r *trial) phase(name string, work func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), phaseMax)
 	defer cancel()
 	err := beside(ctx, work, func(ctx context.Context) error {
-		for probe.Sleep(ctx, 5*time.Millisecond) == nil {
+		for sleep.For(ctx, 5*time.Millisecond) {
 			for i := range r.pids {
 				if m, err := process.ReadMemory(int(r.pids[i].Load())); err == nil { // otherwise it is down
 					peaks[i] = max(peaks[i], m.Anonymous>>20)
@@ -182,7 +184,7 @@ func beside(ctx context.Context, work func(context.Context) error, background ..
 }
 
 func (r *trial) commit(ctx context.Context, c *clientv3.Client, txns int) error {
-	return probe.Parallel(ctx, r.writers, txns, func(ctx context.Context, i int) error {
+	return loop.Parallel(ctx, r.writers, txns, func(ctx context.Context, i int) error {
 		_, err := c.Do(ctx, r.txn(i))
 		return err
 	})
@@ -227,7 +229,7 @@ func (r *trial) compactEarlier(ctx context.Context) error {
 		return err
 	}
 	r.pids[0].Store(int64(d.PID()))
-	return probe.AwaitRevision(ctx, d, first+int64(r.txns))
+	return launch.AwaitRevision(ctx, d, first+int64(r.txns))
 }
 
 // throttle lets the first member run for a quarter of the time, as a CPU quota would.
@@ -235,7 +237,7 @@ func (r *trial) throttle(ctx context.Context) (err error) {
 	if r.state != throttled && r.state != throttledLeader {
 		return nil
 	}
-	for err == nil && probe.Sleep(ctx, 20*time.Millisecond) == nil {
+	for err == nil && sleep.For(ctx, 20*time.Millisecond) {
 		err = r.daemons[0].Signal(syscall.SIGSTOP)
 		time.Sleep(60 * time.Millisecond)
 		err = errors.Join(err, r.daemons[0].Signal(syscall.SIGCONT))
@@ -261,7 +263,7 @@ func (r *trial) recover(ctx context.Context) error {
 			return err
 		})
 	}
-	return probe.AwaitRevision(ctx, d, last)
+	return launch.AwaitRevision(ctx, d, last)
 }
 
 // retainedBytesMax allows for the rings and scratch buffers that grow to a fixed size. The WAL's alone can have 8 MiB.

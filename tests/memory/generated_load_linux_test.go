@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 )
 
 // state is what happens to one member while the data is written.
@@ -181,7 +181,7 @@ var filler = strings.Repeat("v", txnBytesMax)
 func (l load) txn(i int) clientv3.Op {
 	var ops []clientv3.Op
 	for put := i * l.ops; put < (i+1)*l.ops; put++ {
-		n := probe.Scatter(put, l.keys)
+		n := loop.Scatter(put, l.keys)
 		ops = append(ops, clientv3.OpPut(fmt.Sprint(prefix(n), n), filler[:l.valueBytes[n%len(l.valueBytes)]]))
 	}
 	if l.hotKey {

@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -9,9 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -30,8 +29,8 @@ type peak struct {
 
 // measure runs a shape on a new member and returns the peaks before and after the restart.
 func measure(ctx context.Context, s shape, program string, flags []string) (_ []peak, err error) {
-	flags = append([]string{scenario.LargeQuota}, flags...)
-	cluster, err := members.New(members.Config{Program: program, Count: 1, Flags: flags, Prefix: "sluice-memory-"})
+	flags = append([]string{launch.LargeQuota}, flags...)
+	cluster, err := launch.New(launch.Config{Program: program, Count: 1, Flags: flags, Prefix: "sluice-memory-"})
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +41,7 @@ func measure(ctx context.Context, s shape, program string, flags []string) (_ []
 		return nil, err
 	}
 	restarted, err := runPhase(ctx, d, "restart", func(ctx context.Context, c *clientv3.Client) error {
-		if err := probe.Sleep(ctx, warmUp); err != nil {
+		if err := sleep.OrError(ctx, warmUp); err != nil {
 			return err
 		}
 		return s.read(ctx, c)
@@ -60,7 +59,7 @@ func runPhase(
 		return p, err
 	}
 	defer d.Kill()
-	u, err := probe.Measure(ctx, d, func(ctx context.Context) error { return whenReady(ctx, d, work) })
+	u, err := launch.Measure(ctx, d, func(ctx context.Context) error { return whenReady(ctx, d, work) })
 	if err != nil {
 		return p, fmt.Errorf("%s: %w\n%s", name, err, d.Log())
 	}
@@ -74,7 +73,7 @@ func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context
 			_ = page.Close() // only the status matters
 			break
 		}
-		if ended := probe.Sleep(ctx, 50*time.Millisecond); ended != nil {
+		if ended := sleep.OrError(ctx, 50*time.Millisecond); ended != nil {
 			return errors.Join(ended, err)
 		}
 	}

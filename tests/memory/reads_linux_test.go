@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -13,8 +13,10 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 	"sluice/tests/testkit/longtest"
 )
 
@@ -29,7 +31,7 @@ type slowLink struct {
 
 func (l *slowLink) Read(p []byte) (int, error) {
 	if l.read.Load() >= l.fastBytes {
-		if err := probe.Sleep(l.ctx, l.pause); err != nil {
+		if err := sleep.OrError(l.ctx, l.pause); err != nil {
 			return 0, err
 		}
 	}
@@ -42,7 +44,7 @@ func (l *slowLink) Read(p []byte) (int, error) {
 func listSlowly(t *testing.T, d *process.Daemon, prefix string, fastBytes int64, pause time.Duration) <-chan error {
 	t.Helper()
 	ctx := deadline(t)
-	raw, err := net.Dial("tcp", probe.Address(d))
+	raw, err := net.Dial("tcp", launch.Address(d))
 	check(t, err)
 	link := &slowLink{Conn: raw, ctx: ctx, fastBytes: fastBytes, pause: pause, read: new(atomic.Int64)}
 	var dialed atomic.Bool
@@ -63,7 +65,7 @@ func listSlowly(t *testing.T, d *process.Daemon, prefix string, fastBytes int64,
 		done <- err
 	}()
 	for link.read.Load() < fastBytes {
-		check(t, probe.Sleep(ctx, 10*time.Millisecond))
+		check(t, sleep.OrError(ctx, 10*time.Millisecond))
 	}
 	return done
 }
@@ -72,7 +74,7 @@ func listSlowly(t *testing.T, d *process.Daemon, prefix string, fastBytes int64,
 func store(t *testing.T, c *clientv3.Client, prefix string, mib int) {
 	t.Helper()
 	value := strings.Repeat("v", 512<<10)
-	check(t, probe.Parallel(deadline(t), 2, 2*mib, func(ctx context.Context, i int) error {
+	check(t, loop.Parallel(deadline(t), 2, 2*mib, func(ctx context.Context, i int) error {
 		_, err := c.Put(ctx, fmt.Sprint(prefix, i), value)
 		return err
 	}))

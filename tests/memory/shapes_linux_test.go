@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -8,8 +8,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
+	"sluice/bench/command/flags"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
+	"sluice/internal/sleep"
 )
 
 // shape is a load: puts go round the keys in a scattered order. Then the member restarts and all keys are read.
@@ -20,7 +22,7 @@ type shape struct {
 	rest                 time.Duration // without requests, after the puts
 }
 
-var shapes = []scenario.Scenario[shape]{
+var shapes = []flags.Scenario[shape]{
 	{Name: "nearly-idle", Load: shape{puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256}},
 	{Name: "resting", Load: shape{puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256, rest: time.Minute}},
 	{Name: "one-client", Load: shape{puts: 5000, keys: 5000, clients: 1, keyBytes: 24, valueBytes: 256}},
@@ -54,14 +56,14 @@ func (s shape) write(ctx context.Context, c *clientv3.Client) error {
 			return fmt.Errorf("watch %d was not created: %w", i, created.Err())
 		}
 	}
-	err := scenario.Fill(ctx, c, s.puts, s.clients, 1, func(i int) clientv3.Op {
-		n := probe.Scatter(i, s.keys)
+	err := launch.Fill(ctx, c, s.puts, s.clients, 1, func(i int) clientv3.Op {
+		n := loop.Scatter(i, s.keys)
 		return clientv3.OpPut(s.key(n), s.value(n))
 	})
 	if err != nil {
 		return err
 	}
-	return probe.Sleep(ctx, s.rest)
+	return sleep.OrError(ctx, s.rest)
 }
 
 // pageBytes is the approximate size of a response in read.
@@ -70,7 +72,7 @@ const pageBytes = 4 << 20
 // read lists all keys in pages, from four clients, and checks their values.
 func (s shape) read(ctx context.Context, c *clientv3.Client) error {
 	page := max(1, pageBytes/(s.keyBytes+s.valueBytes))
-	return probe.Parallel(ctx, 4, (s.keys+page-1)/page, func(ctx context.Context, i int) error {
+	return loop.Parallel(ctx, 4, (s.keys+page-1)/page, func(ctx context.Context, i int) error {
 		from, to := i*page, min((i+1)*page, s.keys)
 		resp, err := c.Get(ctx, s.key(from), clientv3.WithRange(s.key(to)))
 		if err != nil {

@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -13,8 +13,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 // slowBurst is small writes with large responses, sent all at once over links that together read 10 MB a second.
@@ -34,13 +36,13 @@ func (b slowBurst) run(ctx context.Context, d *process.Daemon) (err error) {
 	var read atomic.Int64 // by all slow links
 	return beside(ctx, func(ctx context.Context) error {
 		for read.Load() < 10*valueBytes { // the burst has arrived by then
-			if err := probe.Sleep(ctx, 10*time.Millisecond); err != nil {
+			if err := sleep.OrError(ctx, 10*time.Millisecond); err != nil {
 				return err
 			}
 		}
 		before := read.Load()
 		writers := max(8, 4*b.connections) // more connections have more large writes in flight, which slows each put
-		return probe.Parallel(ctx, writers, puts, func(ctx context.Context, i int) error {
+		return loop.Parallel(ctx, writers, puts, func(ctx context.Context, i int) error {
 			if slow := (read.Load() - before) / valueBytes; slow >= puts {
 				return fmt.Errorf("the slow client got %d responses, and the fast one only %d", slow, i)
 			}
@@ -48,7 +50,7 @@ func (b slowBurst) run(ctx context.Context, d *process.Daemon) (err error) {
 			return err
 		})
 	}, func(ctx context.Context) error {
-		err := probe.Parallel(ctx, b.connections, b.connections, func(ctx context.Context, _ int) error {
+		err := loop.Parallel(ctx, b.connections, b.connections, func(ctx context.Context, _ int) error {
 			return b.send(ctx, d, &read)
 		})
 		if ctx.Err() != nil {
@@ -64,7 +66,7 @@ func (b slowBurst) send(ctx context.Context, d *process.Daemon, read *atomic.Int
 		raw, err := new(net.Dialer).DialContext(dialing, "tcp", address)
 		return &slowLink{Conn: raw, ctx: ctx, pause: time.Duration(b.connections) * 3 * time.Millisecond, read: read}, err
 	}
-	conn, err := grpc.NewClient(probe.Address(d),
+	conn, err := grpc.NewClient(launch.Address(d),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
 	if err != nil {
 		return err
@@ -75,7 +77,7 @@ func (b slowBurst) send(ctx context.Context, d *process.Daemon, read *atomic.Int
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key}}}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
 	}
-	err = probe.Parallel(ctx, n, n, func(ctx context.Context, _ int) error {
+	err = loop.Parallel(ctx, n, n, func(ctx context.Context, _ int) error {
 		_, err := pb.NewKVClient(conn).Txn(ctx, createOrGet)
 		return err
 	})

@@ -1,4 +1,4 @@
-package main
+package memory
 
 import (
 	"context"
@@ -18,8 +18,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -144,7 +145,7 @@ func putUntilStopped(t *testing.T, client *clientv3.Client) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		for probe.Sleep(ctx, 20*time.Millisecond) == nil {
+		for sleep.For(ctx, 20*time.Millisecond) {
 			// A file that grows as much as etcd's may reach the quota.
 			if _, err := client.Put(ctx, "k", "v"); err != nil && ctx.Err() == nil && !errors.Is(err, rpctypes.ErrNoSpace) {
 				t.Error(err)
@@ -159,9 +160,9 @@ func putUntilStopped(t *testing.T, client *clientv3.Client) (stop func()) {
 func compactBesideIdleLog(ctx context.Context, d *process.Daemon, client *clientv3.Client, revision int64) error {
 	finished := fmt.Sprintf(`"finished scheduled compaction","compact-revision":%d,`, revision)
 	_, err := client.Compact(ctx, revision)
-	err = errors.Join(err, d.Signal(syscall.SIGSTOP), probe.Sleep(ctx, time.Second), d.Signal(syscall.SIGCONT))
+	err = errors.Join(err, d.Signal(syscall.SIGSTOP), sleep.OrError(ctx, time.Second), d.Signal(syscall.SIGCONT))
 	for err == nil && !strings.Contains(d.Log(), finished) {
-		err = probe.Sleep(ctx, 10*time.Millisecond)
+		err = sleep.OrError(ctx, 10*time.Millisecond)
 	}
 	return err
 }
@@ -176,7 +177,7 @@ func (l spaceLoad) compact(t *testing.T, c *process.Cluster, filled, revision in
 	}
 	if l.pace == paceCatchingUp {
 		testkit.Check(t, errors.Join(c.Members[1].Spawn(), c.Members[2].Spawn()))
-		testkit.Check(t, probe.AwaitRevision(ctx, c.Members[1], revision))
+		testkit.Check(t, launch.AwaitRevision(ctx, c.Members[1], revision))
 		earlier(testkit.Connect(t, c.Members[1]))
 	}
 	testkit.Start(t, d)
@@ -196,7 +197,7 @@ func (l spaceLoad) compact(t *testing.T, c *process.Cluster, filled, revision in
 		testkit.Start(t, d)
 		client = testkit.Connect(t, d)
 	}
-	usage, err := probe.Measure(ctx, d, func(ctx context.Context) error {
+	usage, err := launch.Measure(ctx, d, func(ctx context.Context) error {
 		if l.pace == paceIdle {
 			return compactBesideIdleLog(ctx, d, client, revision)
 		}

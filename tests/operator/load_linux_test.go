@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/tests/testkit/history"
 	"sluice/internal/text"
+	"sluice/tests/testkit/history"
 )
 
 const loadInterval = 500 * time.Millisecond

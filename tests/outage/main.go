@@ -12,8 +12,8 @@ import (
 	"slices"
 	"syscall"
 
+	"sluice/bench/launch/machine"
 	"sluice/tests/outage/internal/compare"
-	"sluice/bench/compare/faults"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/trial"
 )
@@ -30,8 +30,6 @@ type options struct {
 	pairs, parallel, count int
 	everySetting, list     bool
 	regressions, soak      bool
-	cost                   bool
-	beside                 []cost.Side
 }
 
 func parseFlags() (o options, err error) {
@@ -48,27 +46,7 @@ func parseFlags() (o options, err error) {
 	flag.BoolVar(&o.soak, "soak", false, "only renew 10,000 leases through 20 changes of leader, without etcd")
 	flag.IntVar(&o.count, "count", 1, "number of times to run each scenario")
 	flag.BoolVar(&o.list, "list", false, "print the names of the scenarios and exit")
-	flag.BoolVar(&o.cost, "cost", false,
-		"measure what each fault costs under a steady load; -parallel then defaults to 1, and -logs keeps all logs")
-	beside := flag.String("beside", "etcd,baseline,untraced", "with -cost, the runs to compare Sluice with, or none")
 	flag.Parse()
-	given := map[string]bool{}
-	flag.Visit(func(f *flag.Flag) { given[f.Name] = true })
-	if o.cost && !given["parallel"] {
-		o.parallel = 1
-	}
-	for _, name := range []string{"results", "seed", "pairs", "every-setting", "regressions", "soak"} {
-		if o.cost && given[name] {
-			return o, fmt.Errorf("-cost and -%s exclude each other", name)
-		}
-	}
-	if given["beside"] && !o.cost {
-		return o, errors.New("-beside needs -cost")
-	}
-	o.beside, err = parseSides(*beside)
-	if err != nil {
-		return o, err
-	}
 	if flag.NArg() > 0 || o.parallel < 1 || o.count < 1 || o.pairs < 0 {
 		return o, errors.New("expected only flags, with -parallel and -count of at least 1 and -pairs of at least 0")
 	}
@@ -106,9 +84,6 @@ func run(ctx context.Context) (status int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if o.cost {
-		return runCost(ctx, o)
-	}
 	scenarios := o.scenarios()
 	if len(scenarios) == 0 {
 		return 0, errors.New("no scenario matches -run; see -list")
@@ -119,7 +94,7 @@ func run(ctx context.Context) (status int, err error) {
 		}
 		return 0, nil
 	}
-	if status, ok := runIsolated(ctx); ok {
+	if status, ok := machine.RunIsolated(ctx); ok {
 		return status, nil
 	}
 	dir, err := os.MkdirTemp("", "sluice-outage-")
@@ -127,21 +102,21 @@ func run(ctx context.Context) (status int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	host := trial.Inspect(dir)
+	host := machine.Inspect(dir)
 	comparison, err := newComparison(ctx, o, host, dir)
 	if err != nil {
 		return 0, err
 	}
 	skipped := map[error]int{}
 	scenarios = slices.DeleteFunc(scenarios, func(s schedule.Scenario) bool {
-		reason := host.Lacks(s)
+		reason := trial.Lacks(host, s)
 		if reason != nil {
 			skipped[reason]++
 		}
 		return reason != nil
 	})
 	fmt.Printf("comparing %d scenarios, %d at a time\n", len(scenarios), o.parallel)
-	stopMeter := startMeter()
+	stopMeter := machine.StartMeter()
 	results := comparison.Run(ctx, scenarios, func(r compare.Result) { fmt.Println(r) })
 	status = summarize(results)
 	fmt.Println(stopMeter())

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -64,27 +63,6 @@ func TestBadArgumentsAreErrors(t *testing.T) {
 		var exit *exec.ExitError
 		if out, err := command(t, arg); !errors.As(err, &exit) || exit.ExitCode() != exitError {
 			t.Errorf("%s: %v\n%s", arg, err, out)
-		}
-	}
-}
-
-func TestBadCostArgumentsAreErrors(t *testing.T) {
-	for _, args := range []string{"-cost -run=no-such-row", "-cost -beside=other", "-cost -soak", "-beside=etcd"} {
-		var exit *exec.ExitError
-		out, err := command(t, strings.Fields(args)...)
-		if !errors.As(err, &exit) || exit.ExitCode() != exitError {
-			t.Errorf("%s: %v\n%s", args, err, out)
-		}
-	}
-}
-
-func TestLongRowsRunOnlyWhenNamed(t *testing.T) {
-	for filter, want := range map[string]string{
-		"leader-disk-stalls": "leader-disk-stalls", "long/leader": "long/leader-disk-stalls",
-	} {
-		rows := options{filter: regexp.MustCompile(filter)}.rows()
-		if len(rows) != 1 || rows[0].Name != want {
-			t.Errorf("%s selects %d rows, want only %s", filter, len(rows), want)
 		}
 	}
 }

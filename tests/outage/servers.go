@@ -10,15 +10,16 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"sluice/bench/launch/machine"
+	"sluice/bench/process"
 	"sluice/tests/outage/internal/compare"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/trial"
 	"sluice/tests/outage/internal/verdict"
-	"sluice/bench/process"
 )
 
 // newComparison finds or builds both programs. dir is for temporary files.
-func newComparison(ctx context.Context, o options, host trial.Host, dir string) (c compare.Comparison, err error) {
+func newComparison(ctx context.Context, o options, host machine.Host, dir string) (c compare.Comparison, err error) {
 	c = compare.Comparison{Parallel: o.parallel, Logs: cmp.Or(o.logs, filepath.Join(dir, "logs"))}
 	if c.Store, err = compare.OpenStore(o.results); err != nil {
 		return c, err
@@ -56,7 +57,7 @@ func (o options) sluiceProgram(ctx context.Context, dir string) (string, error) 
 	return program, nil
 }
 
-func newServer(name string, server trial.Server, host trial.Host, dir string) (compare.Server, error) {
+func newServer(name string, server trial.Server, host machine.Host, dir string) (compare.Server, error) {
 	path, err := exec.LookPath(server.Program)
 	if err != nil {
 		return compare.Server{}, err

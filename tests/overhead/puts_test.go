@@ -1,4 +1,4 @@
-package main
+package overhead
 
 import (
 	"encoding/json"
@@ -12,9 +12,11 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/optional"
 )
 
 func TestMain(m *testing.M) {
+	optional.Tests("check-perf", "TestEtcdctlCheck")
 	code := m.Run()
 	process.CleanUp()
 	os.Exit(code)

@@ -10,11 +10,11 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/tests/testkit/traffic"
 	"sluice/runtime"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/simnet"
+	"sluice/tests/testkit/traffic"
 )
 
 var (

@@ -10,9 +10,9 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"sluice/tests/testkit/traffic"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/traffic"
 )
 
 // named are some of the troubles.

@@ -11,8 +11,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit/wait"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/report/term"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
 	"sluice/internal/help"
 )
 
@@ -91,10 +91,10 @@ func (s *Set) RTT(d *time.Duration) {
 }
 
 // SlowDisk adds the flag that slows the members' syncs.
-func (s *Set) SlowDisk(disk *members.SlowDisk) {
+func (s *Set) SlowDisk(disk *launch.SlowDisk) {
 	s.Func("slow-disk", "add this `delay` to the syncs of all members, such as 5ms, or of one, such as m1=300ms. Needs "+
 		"Linux 5.19", func(text string) error {
-		if *disk != (members.SlowDisk{}) {
+		if *disk != (launch.SlowDisk{}) {
 			return errors.New("give it only once, for one member or for all")
 		}
 		return disk.Set(text)

@@ -1,6 +1,4 @@
-// Package scenario is what the benchmarks mailboxes, memory, pace and shapes have in common: named loads, the members
-// that they run on, a way to fill a store, and the table of results.
-package scenario
+package flags
 
 import (
 	"context"

@@ -3,6 +3,7 @@ package host
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -27,6 +28,11 @@ type Command struct {
 	Name, Summary string
 	Run           func(ctx context.Context, h Host, args []string) error
 }
+
+// ExitStatus is the result of a command that ran in a child process, which has printed its own errors.
+type ExitStatus int
+
+func (s ExitStatus) Error() string { return fmt.Sprint("exit status ", int(s)) }
 
 // Typed returns the word that runs program in any directory: its name if that finds it on the path, else its path.
 func Typed(program string) string {

@@ -44,7 +44,7 @@ type options struct {
 	jaeger   string // HOST:PORT
 	rtt      time.Duration
 	extra    []string
-	slowDisk members.SlowDisk
+	slowDisk launch.SlowDisk
 }
 
 func parse(h host.Host, args []string) (options, error) {
@@ -77,7 +77,7 @@ func parse(h host.Host, args []string) (options, error) {
 		}
 	}
 	return o, errors.Join(
-		members.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
+		launch.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
 }
 
 func (o options) memberFlags(name string) []string {
@@ -120,7 +120,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 		return err
 	}
 	warning := o.collectorWarning(ctx)
-	c, err := members.New(members.Config{
+	c, err := launch.New(launch.Config{
 		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt, Env: o.memberEnv(),
 		SlowDisk: o.slowDisk,
 	})
@@ -155,12 +155,12 @@ func (o options) collectorWarning(ctx context.Context) string {
 	return ""
 }
 
-func (o options) describe(w *term.Writer, c *members.Cluster, warning string) {
+func (o options) describe(w *term.Writer, c *launch.Cluster, warning string) {
 	w.Linef("Sluice is running with %s. Press Ctrl-C to stop it.\n", term.Count(o.members, "member"))
 	t := term.Table{Head: []string{"member", "log", "endpoint", "pipeline page", "pid"}, Keys: 4}
 	var services []string
 	for _, d := range c.Members {
-		t.Rows = append(t.Rows, []string{d.Name, members.LogName(d), d.Client, d.Client + "/pipeline", fmt.Sprint(d.PID())})
+		t.Rows = append(t.Rows, []string{d.Name, launch.LogName(d), d.Client, d.Client + "/pipeline", fmt.Sprint(d.PID())})
 		services = append(services, service(d.Name))
 	}
 	w.Table(t)
@@ -184,7 +184,7 @@ func (o options) describe(w *term.Writer, c *members.Cluster, warning string) {
 }
 
 // suggest prints the next commands. sluice is the word that runs the program.
-func suggest(w *term.Writer, c *members.Cluster, sluice string) {
+func suggest(w *term.Writer, c *launch.Cluster, sluice string) {
 	var addresses []string
 	for _, d := range c.Members {
 		addresses = append(addresses, strings.TrimPrefix(d.Client, "http://"))

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/report/term"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
 )
 
 const (
@@ -23,13 +23,13 @@ const (
 
 // supervisor reports the members that exit. Each stays down until the user removes its marker file.
 type supervisor struct {
-	cluster *members.Cluster
+	cluster *launch.Cluster
 	out     *term.Writer
 	stopped []*process.Daemon
 }
 
 // supervise returns when ctx ends, or if a member cannot be started again.
-func supervise(ctx context.Context, c *members.Cluster, out *term.Writer, traced bool) error {
+func supervise(ctx context.Context, c *launch.Cluster, out *term.Writer, traced bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	losses := make(chan string)

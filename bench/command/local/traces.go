@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/internal/probe"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 // lossPoll is how often the members are asked for dropped traces.
@@ -16,7 +16,7 @@ const lossPoll = 2 * time.Second
 // reportLostTraces sends a line whenever members have dropped traces, until ctx ends.
 func reportLostTraces(ctx context.Context, members []*process.Daemon, lines chan<- string) {
 	reported := make([]float64, len(members))
-	for probe.Sleep(ctx, lossPoll) == nil {
+	for sleep.For(ctx, lossPoll) {
 		var losses []string
 		for i, d := range members {
 			if n, err := droppedTraces(ctx, d); err == nil { // a member may be down or paused

@@ -48,7 +48,7 @@ func TestComparisonNamesBothServersAndComesFirstInTheReport(t *testing.T) {
 	before := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 1, Server: "etcd 3.7.4"}}
 	now := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 2, Server: "sluice-1.2.3"}}
 	now.Run.Advice = &tune.Advice{Summary: "Raise it."}
-	subject := &target{options: &options{workloads: load.Workloads()[:1]}}
+	subject := &target{options: &options{workloads: builtin.Workloads()[:1]}}
 	if screen := now.screen(subject, before); !strings.Contains(screen, "etcd 3.7.4 (before) to sluice-1.2.3 (now)") {
 		t.Errorf("the screen does not name the servers:\n%s", screen)
 	}

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/report/chart"
 	"sluice/bench/command/flags"
 	"sluice/bench/load/fleet"
+	"sluice/bench/process"
+	"sluice/bench/report/chart"
 	"sluice/bench/report/page"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
-	"sluice/bench/process"
 	"sluice/runtime/settings"
 )
 

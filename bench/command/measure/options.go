@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/command/host"
-	"sluice/bench/load/builtin"
-	"sluice/bench/launch"
 	"sluice/bench/command/remote"
-	"sluice/bench/report/term"
+	"sluice/bench/launch"
+	"sluice/bench/load/builtin"
+	"sluice/bench/load/fleet"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
 )
 
 const (
@@ -27,13 +27,13 @@ const (
 type options struct {
 	host.Host
 	remote    remote.Options
-	spec      load.Spec
-	workloads []load.Workload
+	spec      builtin.Spec
+	workloads []builtin.Workload
 	fleet     *fleet.Options // set instead of workloads for the fleet workload
 	conns     int
 	members   int
 	rtt       time.Duration
-	slowDisk  members.SlowDisk
+	slowDisk  launch.SlowDisk
 	extra     []string // flags of the members
 	details   string   // describes --keys and --watchers, if they were given
 
@@ -76,7 +76,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 		if o.fleet != nil {
 			return o.check(f)
 		}
-		if o.workloads, err = load.ParseWorkloads(*workload); err != nil {
+		if o.workloads, err = builtin.ParseWorkloads(*workload); err != nil {
 			return err
 		}
 		return o.check(f)
@@ -159,7 +159,7 @@ func (o *options) describe() string {
 // workloadHelp lists the workloads for a usage text.
 func workloadHelp() string {
 	text := "Workloads:"
-	for _, w := range load.Workloads() {
+	for _, w := range builtin.Workloads() {
 		text += fmt.Sprintf("\n  %-14s%s", w.Name, w.Summary)
 	}
 	return text + fmt.Sprintf("\n  %-14s%s", fleetName, fleetSummary)

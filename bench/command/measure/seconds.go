@@ -8,9 +8,9 @@ import (
 	"math"
 	"time"
 
-	"sluice/bench/report/chart"
 	"sluice/bench/command/flags"
 	"sluice/bench/load/builtin"
+	"sluice/bench/report/chart"
 	"sluice/bench/report/page"
 	"sluice/bench/report/term"
 )
@@ -33,7 +33,7 @@ func (o *options) checkDuration(f *flags.Set) error {
 
 // fit keeps a run within the database quota. It limits the operations of a timed run, whose number is not known
 // beforehand, and refuses any other run that is too large for a running cluster.
-func (t *target) fit(ctx context.Context, w load.Workload) (load.Spec, error) {
+func (t *target) fit(ctx context.Context, w builtin.Workload) (builtin.Spec, error) {
 	growth := func(ops int) float64 {
 		spec := t.spec
 		spec.Ops = ops
@@ -54,7 +54,7 @@ func (t *target) fit(ctx context.Context, w load.Workload) (load.Spec, error) {
 }
 
 // secondLine describes one second of a run.
-func secondLine(workload string, s load.Second) string {
+func secondLine(workload string, s builtin.Second) string {
 	line := fmt.Sprintf("%s %4.0f s %8.0f ops/s   p50 %8s   p99 %8s", workload, s.End, s.Rate, span(s.P50), span(s.P99))
 	if s.Failed > 0 {
 		line += fmt.Sprintf("   %d failed", s.Failed)

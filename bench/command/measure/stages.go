@@ -10,13 +10,13 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/report/chart"
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
 	"sluice/bench/load/builtin"
+	"sluice/bench/process"
+	"sluice/bench/report/chart"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
-	"sluice/bench/process"
 	"sluice/internal/help"
 )
 
@@ -158,10 +158,10 @@ func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err e
 	progress := term.NewProgress(o.Stderr)
 	defer progress.Clear()
 	for _, w := range o.workloads {
-		t.eachSecond = func(s load.Second) { term.NewWriter(o.Stderr).Linef("%s", secondLine(w.Name, s)) }
+		t.eachSecond = func(s builtin.Second) { term.NewWriter(o.Stderr).Linef("%s", secondLine(w.Name, s)) }
 		if o.spec.Duration == 0 {
 			progress.Showf("%s: %d operations", w.Name, o.spec.Ops)
-			t.eachSecond = func(s load.Second) { progress.Showf("%s", secondLine(w.Name, s)) }
+			t.eachSecond = func(s builtin.Second) { progress.Showf("%s", secondLine(w.Name, s)) }
 		}
 		run, err := t.run(ctx, w, 1)
 		if err == nil || run.Rate > 0 {

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/command/host"
-	"sluice/bench/internal/paired"
+	"sluice/bench/load/fleet"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
+	"sluice/bench/stats"
 	"sluice/runtime/settings"
 )
 
@@ -196,7 +196,7 @@ func (r *SweepResults) all() (all []*Point) {
 func (o *sweepOptions) runRounds(ctx context.Context, s subject, r *SweepResults) error {
 	progress := term.NewProgress(o.Stderr)
 	log := term.NewWriter(o.Stderr) // standard output has only the table, which scripts read
-	for round, order := range paired.Rounds(o.rounds, r.all()...) {
+	for round, order := range stats.Rounds(o.rounds, r.all()...) {
 		for _, p := range order {
 			if p.Error != "" {
 				continue

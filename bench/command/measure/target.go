@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"time"
 
-	"sluice/bench/load/fleet"
-	"sluice/bench/load/builtin"
 	"sluice/bench/launch"
-	"sluice/bench/report/term"
+	"sluice/bench/load/builtin"
+	"sluice/bench/load/fleet"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
 	"sluice/server/cli/tune"
 )
 
@@ -36,9 +36,9 @@ type Run struct {
 	Others        float64   `json:",omitempty"` // requests in Parts that were not the run's, if over a twentieth
 	Server        string    `json:",omitempty"` // the first member's version
 
-	Seconds    []load.Second `json:",omitempty"`
-	Failed     int           `json:",omitempty"` // operations of a timed run
-	EndedEarly bool          `json:",omitempty"` // a timed run, to stay within the database quota
+	Seconds    []builtin.Second `json:",omitempty"`
+	Failed     int              `json:",omitempty"` // operations of a timed run
+	EndedEarly bool             `json:",omitempty"` // a timed run, to stay within the database quota
 
 	Writes *Speed        `json:",omitempty"` // in the watch workload, where the figures above are of the events
 	Advice *tune.Advice  `json:",omitempty"`
@@ -48,25 +48,25 @@ type Run struct {
 // Speed is a throughput in operations per second, and latencies in microseconds.
 type Speed struct{ Rate, P50, P99, P999 float64 }
 
-func micros(r *load.Result, quantile float64) float64 {
+func micros(r *builtin.Result, quantile float64) float64 {
 	return float64(r.Latency.Quantile(quantile)) / 1000
 }
 
-func speedOf(r *load.Result) Speed {
+func speedOf(r *builtin.Result) Speed {
 	return Speed{float64(r.Ops) / r.Elapsed.Seconds(), micros(r, 0.5), micros(r, 0.99), micros(r, 0.999)}
 }
 
 // target is the cluster under load. The caller must call close.
 type target struct {
 	*options
-	session *load.Session
+	session *builtin.Session
 	daemons []*process.Daemon // of a running cluster, they only have a name, a URL and TLS
-	started *members.Cluster  // nil for a running cluster
+	started *launch.Cluster   // nil for a running cluster
 	tuner   *tune.Client
 	runner  *fleet.Runner // of the fleet workload on a running cluster
 
-	eachSecond     func(load.Second) // may be nil
-	stopAnnouncing func() bool       // the cleanup after an interrupt; nil for started members
+	eachSecond     func(builtin.Second) // may be nil
+	stopAnnouncing func() bool          // the cleanup after an interrupt; nil for started members
 
 	// The reasons why a running cluster's metrics could not be read, and why there is no advice.
 	unmetered, unadvised error
@@ -112,7 +112,7 @@ func (t *target) start(ctx context.Context, memberFlags []string) error {
 	if err != nil {
 		return err
 	}
-	c, err := members.New(members.Config{
+	c, err := launch.New(launch.Config{
 		Program: program, Count: t.members, Flags: memberFlags, RTT: t.rtt, SlowDisk: t.slowDisk,
 	})
 	if err != nil {
@@ -122,8 +122,8 @@ func (t *target) start(ctx context.Context, memberFlags []string) error {
 		return err
 	}
 	t.started = c
-	t.daemons, t.session = t.started.Members, &load.Session{Prefix: "/registry/", Timeout: t.remote.CommandTimeout}
-	t.session.Dial, t.session.CompactEvery = c.Connect, load.CompactionInterval
+	t.daemons, t.session = t.started.Members, &builtin.Session{Prefix: "/registry/", Timeout: t.remote.CommandTimeout}
+	t.session.Dial, t.session.CompactEvery = c.Connect, builtin.CompactionInterval
 	for i := range t.conns {
 		c, err := t.daemons[i%len(t.daemons)].Connect()
 		if err != nil {
@@ -152,7 +152,7 @@ func (t *target) close(ctx context.Context) error {
 
 // run runs a workload once. If a member that the command started exits, the run ends with that error. After
 // an interrupt, the result has the speed so far.
-func (t *target) run(ctx context.Context, w load.Workload, seed uint64) (Run, error) {
+func (t *target) run(ctx context.Context, w builtin.Workload, seed uint64) (Run, error) {
 	if t.started == nil {
 		return t.measure(ctx, w, seed)
 	}
@@ -182,7 +182,7 @@ func (t *target) run(ctx context.Context, w load.Workload, seed uint64) (Run, er
 	return run, err
 }
 
-func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run, error) {
+func (t *target) measure(ctx context.Context, w builtin.Workload, seed uint64) (Run, error) {
 	spec, err := t.fit(ctx, w)
 	if err != nil {
 		return Run{}, err

@@ -42,14 +42,14 @@ type Member struct {
 }
 
 // Connect opens conns connections, spread over the endpoints, and chooses a unique prefix. It writes nothing.
-func (o *Options) Connect(ctx context.Context, conns int) (*load.Session, []Member, error) {
+func (o *Options) Connect(ctx context.Context, conns int) (*builtin.Session, []Member, error) {
 	for _, endpoint := range o.Endpoints {
 		if err := o.probe(ctx, endpoint); err != nil {
 			return nil, nil, fmt.Errorf("cannot reach %s: %w", endpoint, err)
 		}
 	}
 	prefix := o.Prefix + strings.ToLower(rand.Text()[:prefixRandomChars]) + "/"
-	s := &load.Session{Prefix: prefix, Timeout: o.CommandTimeout, Etcdctl: o.command}
+	s := &builtin.Session{Prefix: prefix, Timeout: o.CommandTimeout, Etcdctl: o.command}
 	s.Dial = func() (*clientv3.Client, error) { return o.connect(o.Endpoints...) }
 	members, err := o.open(ctx, s, conns)
 	if err != nil {
@@ -59,7 +59,7 @@ func (o *Options) Connect(ctx context.Context, conns int) (*load.Session, []Memb
 	return s, members, nil
 }
 
-func (o *Options) open(ctx context.Context, s *load.Session, conns int) (members []Member, err error) {
+func (o *Options) open(ctx context.Context, s *builtin.Session, conns int) (members []Member, err error) {
 	if members, err = o.identify(ctx, s.Prefix); err != nil {
 		return nil, err
 	}

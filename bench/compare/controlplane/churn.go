@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -45,7 +45,7 @@ func (p *plane) churn(ctx context.Context, duration time.Duration) error {
 	every := func(interval time.Duration, task func(ctx context.Context, n int) error) {
 		for n := range max(1, int(duration/interval)) {
 			work.Go(func() {
-				err := probe.Sleep(ctx, time.Until(began.Add(time.Duration(n)*interval)))
+				err := sleep.OrError(ctx, time.Until(began.Add(time.Duration(n)*interval)))
 				if err == nil {
 					err = task(ctx, n)
 				}
@@ -77,7 +77,7 @@ func (p *plane) deploy(ctx context.Context, method, path, name string, version i
 	if err := p.send(ctx, method, path, fmt.Sprintf(deploymentJSON, name, replicas, version)); err != nil {
 		return err
 	}
-	for probe.Sleep(ctx, pollInterval) == nil {
+	for sleep.For(ctx, pollInterval) {
 		if done, err := p.available(ctx, name, version); done || ignoreNotFound(err) != nil {
 			return err
 		}
@@ -110,13 +110,13 @@ func (p *plane) editConfigMap(ctx context.Context, n int) error {
 	if err := p.send(ctx, http.MethodPost, configMaps, body(size)); err != nil {
 		return err
 	}
-	if err := probe.Sleep(ctx, editPause); err != nil {
+	if err := sleep.OrError(ctx, editPause); err != nil {
 		return err
 	}
 	if err := p.send(ctx, http.MethodPatch, path, body(size+1500)); err != nil {
 		return err
 	}
-	if err := probe.Sleep(ctx, editPause); err != nil {
+	if err := sleep.OrError(ctx, editPause); err != nil {
 		return err
 	}
 	if n%3 == 0 {

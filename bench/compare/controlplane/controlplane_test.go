@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
 	"sluice/bench/process"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -24,7 +24,7 @@ func TestControlPlaneRollsOutDeployments(t *testing.T) {
 	if err := findKubernetes(kubernetesDir()); err != nil {
 		need.SkipMissing(t, err)
 	}
-	sluice := server{Server: probe.Server{Name: "Sluice", Program: need.Sluice(t)}}
+	sluice := server{Server: launch.Server{Name: "Sluice", Program: need.Sluice(t)}}
 	r, err := measure(t.Context(), sluice, controlPlane(kubernetesDir(), 3*time.Second))
 	if err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	"sluice/bench/internal/paired"
 	"sluice/bench/stats"
 )
 
@@ -32,7 +31,7 @@ func (o *options) compareLists(ctx context.Context, servers ...server) error {
 		for _, s := range servers {
 			latencies[s.Name] = new(stats.Histogram)
 		}
-		for _, order := range paired.Rounds(o.pairs, servers...) {
+		for _, order := range stats.Rounds(o.pairs, servers...) {
 			for _, s := range order {
 				if err := o.measureLists(ctx, s, l, latencies[s.Name]); err != nil {
 					return fmt.Errorf("lists on %s: %w", s.Name, err)

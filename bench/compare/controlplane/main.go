@@ -30,9 +30,9 @@ import (
 	"syscall"
 	"time"
 
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/bench/stats"
 )
 
 type options struct {
@@ -88,7 +88,7 @@ func (o *options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sluice := server{probe.Server{Name: "Sluice", Program: program, Flags: strings.Fields(o.flags)}, o.profiles}
+	sluice := server{launch.Server{Name: "Sluice", Program: program, Flags: strings.Fields(o.flags)}, o.profiles}
 	plane := controlPlane(o.kubernetes, o.duration)
 	if o.alone && o.lists {
 		return o.compareLists(ctx, sluice)
@@ -102,7 +102,7 @@ func (o *options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	etcd := server{Server: probe.Server{Name: "etcd", Program: tools.Etcd}}
+	etcd := server{Server: launch.Server{Name: "etcd", Program: tools.Etcd}}
 	if o.lists {
 		return o.compareLists(ctx, sluice, etcd)
 	}
@@ -125,7 +125,7 @@ func (o *options) compare(ctx context.Context, sluice, etcd server, l driver) (c
 		server
 		results *[]result
 	}
-	for _, order := range paired.Rounds(o.pairs, side{sluice, &c.sluice}, side{etcd, &c.etcd}) {
+	for _, order := range stats.Rounds(o.pairs, side{sluice, &c.sluice}, side{etcd, &c.etcd}) {
 		for _, s := range order {
 			r, err := measureAndPrint(ctx, s.server, l)
 			if err != nil {

@@ -12,21 +12,21 @@ import (
 	"sync"
 	"time"
 
-	"sluice/bench/load/builtin"
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/builtin"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 const planeName, workloadName = "control plane", "workload"
 
 type server struct {
-	probe.Server
+	launch.Server
 	profiles string // the directory for the members' profiles; empty for none
 }
 
 // store is the running members. Their directory also holds their certificates.
-type store struct{ *members.Cluster }
+type store struct{ *launch.Cluster }
 
 // driver is a kind of load. Its run function prepares the load, passes the part to be measured to timed, and cleans up.
 type driver struct {
@@ -61,7 +61,7 @@ func measure(ctx context.Context, s server, l driver) (r result, err error) {
 
 // withStore calls use with n new members that are configured as kubeadm would.
 func withStore(ctx context.Context, s server, n int, use func(store) error) (err error) {
-	c, err := members.New(members.Config{Program: s.Program, Count: n, Flags: s.Flags, Prefix: "sluice-controlplane-"})
+	c, err := launch.New(launch.Config{Program: s.Program, Count: n, Flags: s.Flags, Prefix: "sluice-controlplane-"})
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s store) totals(ctx context.Context) (r result, err error) {
 		memory, memoryErr := process.ReadMemory(d.PID())
 		metrics, err := d.Scrape(ctx)
 		if err = errors.Join(cpuErr, memoryErr, err); err != nil {
-			return r, probe.Explain(d, err)
+			return r, launch.Explain(d, err)
 		}
 		r.cpu, r.peak, r.anonymous = r.cpu+cpu, r.peak+memory.Peak, r.anonymous+memory.Anonymous
 		r.revisions = max(r.revisions, int64(metrics["etcd_debugging_mvcc_current_revision"]))
@@ -131,7 +131,7 @@ func (s store) totals(ctx context.Context) (r result, err error) {
 
 // probeReadiness sends the readiness probe of kubeadm's manifest until ctx ends. A failed probe stops nothing.
 func probeReadiness(ctx context.Context, d *process.Daemon) {
-	for probe.Sleep(ctx, time.Second) == nil {
+	for sleep.For(ctx, time.Second) {
 		if page, err := d.Page(ctx, "/readyz"); err == nil {
 			_ = page.Close() // only the member's work matters
 		}
@@ -170,19 +170,19 @@ func saveHeapProfile(ctx context.Context, d *process.Daemon, file string) error 
 // apiServerWorkload is the apiserver workload of sluice bench at a fixed rate.
 func apiServerWorkload(requests int, rate float64) driver {
 	return driver{workloadName, func(ctx context.Context, s store, timed func(func() error) error) error {
-		workloads, err := load.ParseWorkloads("apiserver")
+		workloads, err := builtin.ParseWorkloads("apiserver")
 		if err != nil {
 			return err
 		}
-		session := &load.Session{
-			Prefix: "/registry/", Timeout: time.Minute, Dial: s.Connect, CompactEvery: load.CompactionInterval,
+		session := &builtin.Session{
+			Prefix: "/registry/", Timeout: time.Minute, Dial: s.Connect, CompactEvery: builtin.CompactionInterval,
 		}
 		defer session.Close()
 		if session.Cluster, err = s.Connect(); err != nil {
 			return err
 		}
 		session.Conns = append(session.Conns, session.Cluster)
-		job, err := session.Prepare(ctx, workloads[0], load.Spec{Clients: 64, Ops: requests, Rate: rate})
+		job, err := session.Prepare(ctx, workloads[0], builtin.Spec{Clients: 64, Ops: requests, Rate: rate})
 		if err != nil {
 			return fmt.Errorf("prepare: %w", err)
 		}

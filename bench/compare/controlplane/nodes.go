@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -51,7 +51,7 @@ func (p *plane) startNodes(ctx context.Context) error {
 	}
 	p.spawn(func() error { return p.runPods(ctx) })
 	p.spawn(func() error {
-		for n := 0; probe.Sleep(ctx, heartbeat/nodes) == nil; n++ {
+		for n := 0; sleep.For(ctx, heartbeat/nodes); n++ {
 			p.spawn(func() error {
 				name := nodeName(n)
 				return p.send(ctx, http.MethodPatch, nodeLeases+"/"+name, fmt.Sprintf(leaseJSON, name, timestamp()))

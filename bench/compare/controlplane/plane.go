@@ -64,7 +64,7 @@ func withPlane(
 	api, err := process.NewAPIServer(filepath.Join(dir, "kube-apiserver"), s.Dir, endpoints[0],
 		"--etcd-cafile="+filepath.Join(s.Dir, "ca.pem"), "--etcd-certfile="+filepath.Join(s.Dir, "member.pem"),
 		"--etcd-keyfile="+filepath.Join(s.Dir, "member.key"),
-		"--event-ttl="+load.EventTTL.String(), "--etcd-compaction-interval="+load.CompactionInterval.String())
+		"--event-ttl="+builtin.EventTTL.String(), "--etcd-compaction-interval="+builtin.CompactionInterval.String())
 	if err != nil {
 		return err
 	}

@@ -1,119 +1,135 @@
-package main
+package faults
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
-	"sluice/bench/compare/faults"
-	"sluice/tests/outage/internal/trial"
-	"sluice/bench/process"
+	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/launch"
+	"sluice/bench/launch/machine"
+	"sluice/bench/report/term"
 )
 
-// parseSides parses the value of -beside.
-func parseSides(list string) (sides []cost.Side, err error) {
+const usage = `Usage: %s compare faults [flags]
+
+Applies one fault at a time to three members under a steady load, and measures failed calls, latency, memory, peer ` +
+	`traffic and CPU time. It fails if Sluice breaks one of the rules in go doc ./bench/compare/faults. Needs Linux.`
+
+// Run is the command.
+func Run(ctx context.Context, h host.Host, args []string) (err error) {
+	plan := Plan{}
+	f := flags.New(h.Bench+" compare faults", fmt.Sprintf(usage, h.Bench))
+	pattern := f.String("run", "", "run only the rows whose name matches this regular `expression`")
+	list := f.Bool("list", false, "print the names of the rows and exit")
+	beside := f.String("beside", "etcd,baseline,untraced", "the `runs` to compare Sluice with, or none")
+	f.IntVar(&plan.Count, "count", 1, "`number` of runs of each row")
+	f.IntVar(&plan.Parallel, "parallel", 1, "`number` of clusters at a time; each takes up to 1 GiB of memory")
+	f.StringVar(&plan.Logs, "logs", "", "keep the members' logs in this `directory`")
+	if err := f.Read(args, h.Stdout); err != nil {
+		return err
+	}
+	rows, errRows := selectRows(*pattern, *list)
+	plan.Beside, err = parseSides(*beside)
+	if plan.Count < 1 || plan.Parallel < 1 {
+		err = errors.Join(err, errors.New("--count and --parallel must be at least 1"))
+	}
+	if err = errors.Join(errRows, err); err != nil {
+		return flags.Invalid(err)
+	}
+	out := term.NewWriter(h.Stdout)
+	if *list {
+		for _, r := range rows {
+			out.Linef("%s", r.Name)
+		}
+		return out.Err()
+	}
+	if status, isolated := machine.RunIsolated(ctx); isolated {
+		return host.ExitStatus(status)
+	}
+	if plan.Dir, err = os.MkdirTemp("", "sluice-faults-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(plan.Dir)) }()
+	if err := plan.complete(h); err != nil {
+		return err
+	}
+	return errors.Join(plan.runAndReport(ctx, rows, h.Stdout), out.Err())
+}
+
+// parseSides parses the value of --beside.
+func parseSides(list string) (sides []Side, err error) {
 	if list == "none" {
 		return nil, nil
 	}
 	for name := range strings.SplitSeq(list, ",") {
-		if !slices.Contains(cost.References(), cost.Side(name)) {
-			return nil, fmt.Errorf("-beside takes none, or some of %v with commas between them", cost.References())
+		if !slices.Contains(References(), Side(name)) {
+			return nil, fmt.Errorf("--beside takes none, or some of %v with commas between them", References())
 		}
-		sides = append(sides, cost.Side(name))
+		sides = append(sides, Side(name))
 	}
 	return sides, nil
 }
 
-// rows returns the rows that -run selects. It must mention the long ones, unless they are only listed.
-func (o options) rows() []cost.Row {
-	long := o.list || strings.Contains(o.filter.String(), cost.LongPrefix)
-	return slices.DeleteFunc(cost.Rows(), func(r cost.Row) bool {
-		return !o.filter.MatchString(r.Name) || strings.HasPrefix(r.Name, cost.LongPrefix) && !long
+// selectRows returns the rows that match pattern. It must mention the long ones, unless they are only listed.
+func selectRows(pattern string, listed bool) ([]Row, error) {
+	filter, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, fmt.Errorf("--run: %w", err)
+	}
+	long := listed || strings.Contains(pattern, LongPrefix)
+	rows := slices.DeleteFunc(Rows(), func(r Row) bool {
+		return !filter.MatchString(r.Name) || strings.HasPrefix(r.Name, LongPrefix) && !long
 	})
+	if len(rows) == 0 {
+		return nil, errors.New("no row matches --run; see --list")
+	}
+	return rows, nil
 }
 
-// runCost is the command with -cost.
-func runCost(ctx context.Context, o options) (status int, err error) {
-	rows := o.rows()
-	if len(rows) == 0 {
-		return 0, errors.New("no row matches -run; see -cost -list")
-	}
-	if o.list {
-		for _, r := range rows {
-			fmt.Println(r.Name)
-		}
-		return 0, nil
-	}
-	status, isolated := runIsolated(ctx)
-	if isolated {
-		return status, nil
-	}
-	dir, err := os.MkdirTemp("", "sluice-outage-")
+// complete inspects the machine, and finds or builds the programs.
+func (p *Plan) complete(h host.Host) error {
+	p.Host, p.Logs = machine.Inspect(p.Dir), cmp.Or(p.Logs, filepath.Join(p.Dir, "logs"))
+	servers, err := launch.Servers(h, nil, !slices.Contains(p.Beside, Etcd))
 	if err != nil {
-		return 0, err
+		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	plan, err := newPlan(ctx, o, dir)
-	if err != nil {
-		return 0, err
-	}
+	p.Etcd = servers[len(servers)-1].Program
+	p.Sluice, err = exec.LookPath(servers[0].Program)
+	return err
+}
+
+// runAndReport runs the rows that this machine can run. It returns an error if there is a finding or a failed run.
+func (p Plan) runAndReport(ctx context.Context, rows []Row, out io.Writer) error {
 	var skipped strings.Builder
-	rows = slices.DeleteFunc(rows, func(r cost.Row) bool {
-		reason := plan.Lacks(r)
+	rows = slices.DeleteFunc(rows, func(r Row) bool {
+		reason := p.Lacks(r)
 		if reason != nil {
 			fmt.Fprintf(&skipped, "NOT RUN: %s: %v\n", r.Name, reason)
 		}
 		return reason != nil
 	})
-	fmt.Printf("measuring %d rows, %d clusters at a time\n", len(rows), o.parallel)
-	stopMeter := startMeter()
-	status = summarizeCost(plan.Run(ctx, rows, func(line string) { fmt.Println(line) }))
-	fmt.Printf("%s\n%s", stopMeter(), skipped.String())
-	if ctx.Err() != nil {
-		return 0, errors.New("interrupted")
-	}
-	return status, nil
-}
-
-// newPlan finds or builds the programs. dir is for temporary files.
-func newPlan(ctx context.Context, o options, dir string) (cost.Plan, error) {
-	plan := cost.Plan{
-		Beside: o.beside, Count: o.count, Parallel: o.parallel,
-		Host: trial.Inspect(dir), Dir: dir, Logs: cmp.Or(o.logs, filepath.Join(dir, "logs")),
-	}
-	program, err := o.sluiceProgram(ctx, dir)
-	if err != nil {
-		return plan, err
-	}
-	plan.Sluice, err = exec.LookPath(program)
-	if err != nil || !slices.Contains(o.beside, cost.Etcd) {
-		return plan, err
-	}
-	tools, err := process.Oracle()
-	plan.Etcd = tools.Etcd
-	return plan, err
-}
-
-// summarizeCost prints the table, the findings and the errors, and returns the exit status.
-func summarizeCost(comparisons []cost.Comparison) int {
-	fmt.Printf("\n%s\n", cost.Report(comparisons))
-	var findings, failures int
+	fmt.Fprintf(out, "measuring %d rows, %d clusters at a time\n", len(rows), p.Parallel)
+	stopMeter := machine.StartMeter()
+	comparisons := p.Run(ctx, rows, func(line string) { fmt.Fprintln(out, line) })
+	fmt.Fprintf(out, "\n%s\n%s\n%s", Report(comparisons), stopMeter(), skipped.String())
+	err := ctx.Err()
 	for _, c := range comparisons {
 		for _, finding := range c.Findings() {
-			findings++
-			fmt.Printf("FINDING: %s: %s\n", c.Row.Name, finding)
+			err = errors.Join(err, fmt.Errorf("FINDING: %s: %s", c.Row.Name, finding))
 		}
 		if c.Err != nil {
-			failures++
-			fmt.Printf("ERROR: %s: %v\n", c.Row.Name, c.Err)
+			err = errors.Join(err, fmt.Errorf("%s: %w", c.Row.Name, c.Err))
 		}
 	}
-	fmt.Printf("%d rows: %d findings, %d rows with errors\n", len(comparisons), findings, failures)
-	return exitStatus(findings, failures)
+	return err
 }

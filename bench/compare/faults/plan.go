@@ -1,4 +1,4 @@
-package cost
+package faults
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/compare/faults/network"
-	"sluice/tests/outage/internal/trial"
+	"sluice/bench/launch/machine"
 )
 
 // Side is one of the clusters that a row compares.
@@ -44,7 +44,7 @@ type Plan struct {
 	Sluice, Etcd    string // programs
 	Beside          []Side
 	Count, Parallel int
-	Host            trial.Host
+	Host            machine.Host
 	Dir, Logs       string // for temporary files, and for the members' logs
 }
 

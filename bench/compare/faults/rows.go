@@ -1,6 +1,4 @@
-// Package cost measures what one fault costs a cluster of three members under a steady load, and judges the figures.
-// The method is described in the documentation of tests/outage.
-package cost
+package faults
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package cost
+package faults
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/tests/outage/internal/trial"
+	"sluice/bench/launch/machine"
 )
 
 const (
@@ -23,7 +23,7 @@ type setup struct {
 	row       Row
 	side      Side
 	program   string
-	host      trial.Host
+	host      machine.Host
 	dir, logs string
 }
 

@@ -7,7 +7,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 )
 
 const (
@@ -34,7 +34,7 @@ func (s *session) addUser(ctx context.Context, name string, roles int) error {
 	}
 	role := func(i int) string { return fmt.Sprintf("role-%06d", i) }
 	// The roles are granted last, because every change costs etcd as much as its users have roles.
-	err := probe.Parallel(ctx, clients, roles, func(ctx context.Context, i int) error {
+	err := loop.Parallel(ctx, clients, roles, func(ctx context.Context, i int) error {
 		from := fmt.Sprintf("/other/%06d/", i)
 		if i == roles-1 {
 			from = prefix
@@ -48,7 +48,7 @@ func (s *session) addUser(ctx context.Context, name string, roles int) error {
 	if err != nil {
 		return err
 	}
-	return probe.Parallel(ctx, clients, roles, func(ctx context.Context, i int) error {
+	return loop.Parallel(ctx, clients, roles, func(ctx context.Context, i int) error {
 		_, err := s.UserGrantRole(ctx, name, role(i))
 		return err
 	})
@@ -99,7 +99,7 @@ func grantRanges(ctx context.Context, s *session, n int) error {
 		return err
 	}
 	return s.measureAll(ctx, n, func(ctx context.Context, i int) error {
-		from := key(probe.Scatter(i, n))
+		from := key(loop.Scatter(i, n))
 		_, err := s.RoleGrantPermission(ctx, "role", from, from+"z", readWrite)
 		return err
 	})
@@ -109,7 +109,7 @@ func manyTokens(ctx context.Context, s *session, n int) error {
 	if err := s.logIn(ctx, root); err != nil {
 		return err
 	}
-	err := probe.Parallel(ctx, 4, n, func(ctx context.Context, _ int) error {
+	err := loop.Parallel(ctx, 4, n, func(ctx context.Context, _ int) error {
 		_, err := s.Authenticate(ctx, root, password)
 		return err
 	})

@@ -7,7 +7,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 )
 
 func connectionShapes() []shape {
@@ -24,7 +25,7 @@ type connections []*grpc.ClientConn
 func (s *session) withConnections(n int, use func(connections) error) error {
 	var all connections
 	for range n {
-		conn, err := grpc.NewClient("passthrough:///"+probe.Address(s.member),
+		conn, err := grpc.NewClient("passthrough:///"+launch.Address(s.member),
 			grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
 			return err
@@ -46,7 +47,7 @@ func openConnections(ctx context.Context, s *session, n int) error {
 
 func busyConnections(ctx context.Context, s *session, n int) error {
 	return s.withConnections(n, func(c connections) error {
-		if err := probe.Parallel(ctx, clients, n, c.get); err != nil {
+		if err := loop.Parallel(ctx, clients, n, c.get); err != nil {
 			return err
 		}
 		return s.repeat(ctx, clients, c.get)

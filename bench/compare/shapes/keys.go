@@ -7,14 +7,14 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 )
 
 func keyShapes() []shape {
 	return []shape{
 		constant("keys-rising", "put N keys in rising order, 100 per transaction", 6000, ordered(rising)),
 		constant("keys-falling", "the same in falling order, after 64 lower keys", 6000, ordered(falling)),
-		constant("keys-random", "the same in random order", 6000, ordered(probe.Scatter)),
+		constant("keys-random", "the same in random order", 6000, ordered(loop.Scatter)),
 		growing("keys-long", "put a key with a shared prefix of N bytes", 1000, longKeys),
 		constant("keys-hot", "put one key N times", 1000, hotKey),
 		growing("values-large", "put a value of N bytes", 100_000, largeValues),
@@ -50,7 +50,7 @@ func ordered(order func(i, n int) int) func(context.Context, *session, int) erro
 
 func longKeys(ctx context.Context, s *session, n int) error {
 	common, keys := strings.Repeat("k", n), scaled(2000, s.factor)
-	return s.measureAll(ctx, keys, s.put(func(i int) string { return common + key(probe.Scatter(i, keys)) }))
+	return s.measureAll(ctx, keys, s.put(func(i int) string { return common + key(loop.Scatter(i, keys)) }))
 }
 
 func hotKey(ctx context.Context, s *session, n int) error {
@@ -60,7 +60,7 @@ func hotKey(ctx context.Context, s *session, n int) error {
 func largeValues(ctx context.Context, s *session, n int) error {
 	value, puts := strings.Repeat("v", n), scaled(150, s.factor)
 	return s.measure(ctx, func() (int, error) {
-		return puts, probe.Parallel(ctx, 4, puts, func(ctx context.Context, i int) error {
+		return puts, loop.Parallel(ctx, 4, puts, func(ctx context.Context, i int) error {
 			_, err := s.Put(ctx, key(i), value)
 			return err
 		})
@@ -70,7 +70,7 @@ func largeValues(ctx context.Context, s *session, n int) error {
 func wideTxn(ctx context.Context, s *session, n int) error {
 	txns := scaled(24_000, s.factor)/n + 1
 	return s.measure(ctx, func() (int, error) {
-		return txns * n, probe.Parallel(ctx, clients, txns, func(ctx context.Context, t int) error {
+		return txns * n, loop.Parallel(ctx, clients, txns, func(ctx context.Context, t int) error {
 			var absent []clientv3.Cmp
 			var puts []clientv3.Op
 			for i := t * n; i < (t+1)*n; i++ {

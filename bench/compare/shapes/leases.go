@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 )
 
 const longTTL = 3600
@@ -33,7 +33,7 @@ func (s *session) grant(ctx context.Context, _ int) error {
 func grantLeases(ctx context.Context, s *session, n int) error { return s.measureAll(ctx, n, s.grant) }
 
 func renewLeases(ctx context.Context, s *session, n int) error {
-	if err := probe.Parallel(ctx, 4*clients, n, s.grant); err != nil {
+	if err := loop.Parallel(ctx, 4*clients, n, s.grant); err != nil {
 		return err
 	}
 	all, err := s.Leases(ctx)
@@ -43,7 +43,7 @@ func renewLeases(ctx context.Context, s *session, n int) error {
 	if err := expect("the number of leases", len(all.Leases), n); err != nil {
 		return err
 	}
-	return s.renew(ctx, func(i int) clientv3.LeaseID { return all.Leases[probe.Scatter(i, n)].ID })
+	return s.renew(ctx, func(i int) clientv3.LeaseID { return all.Leases[loop.Scatter(i, n)].ID })
 }
 
 // renew measures renewals on one stream. KeepAliveOnce would measure logins, because it authenticates for each call.
@@ -68,7 +68,7 @@ func (s *session) renew(ctx context.Context, lease func(i int) clientv3.LeaseID)
 func expireLeases(ctx context.Context, s *session, n int) error {
 	ttl := int64(3 + n/1000) // enough for the setup on a busy machine
 	leases := pb.NewLeaseClient(s.ActiveConnection())
-	err := probe.Parallel(ctx, 4*clients, n, func(ctx context.Context, i int) error {
+	err := loop.Parallel(ctx, 4*clients, n, func(ctx context.Context, i int) error {
 		if _, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: int64(i + 1), TTL: ttl}); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func expireLeases(ctx context.Context, s *session, n int) error {
 	if _, err := w.create(watchPrefix(prefix, 0)); err != nil {
 		return err
 	}
-	err = probe.Parallel(ctx, 4*clients, n, func(ctx context.Context, i int) error {
+	err = loop.Parallel(ctx, 4*clients, n, func(ctx context.Context, i int) error {
 		_, err := s.KeepAliveOnce(ctx, clientv3.LeaseID(i+1))
 		return err
 	})

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"sluice/bench/internal/scenario"
+	"sluice/bench/report/term"
 )
 
 // The two sizes of a shape, N and 10 N, as indexes.
@@ -64,14 +64,14 @@ func (r result) marks() (marks []string) {
 	return marks
 }
 
-func newReport(w io.Writer) *scenario.Report {
-	out := &scenario.Report{Out: w, Widths: []int{-19, 7, 7, 6, 6, 6, 6, 6, 5, -1}}
+func newReport(w io.Writer) *term.Report {
+	out := &term.Report{Out: w, Widths: []int{-19, 7, 7, 6, 6, 6, 6, 6, 5, -1}}
 	out.Linef("%35s %13s %13s %12s", "CPU µs at 10 N", "ratio", "growth", "peak MiB")
 	out.Row("shape", "Sluice", "etcd", "N", "10 N", "Sluice", "etcd", "Sluice", "etcd")
 	return out
 }
 
-func (r result) print(out *scenario.Report) {
+func (r result) print(out *term.Report) {
 	growthFormat := "%.1f"
 	if r.shape.Load.grows {
 		growthFormat = "(%.1f)"

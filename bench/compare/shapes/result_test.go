@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"sluice/bench/internal/scenario"
+	"sluice/bench/command/flags"
 )
 
 func TestMarksFollowTheRules(t *testing.T) {
@@ -34,7 +34,7 @@ func TestCheapestAttemptCounts(t *testing.T) {
 }
 
 func TestShapesAreSelectedByNameOrFamily(t *testing.T) {
-	chosen, err := scenario.Select(allShapes(), "watch-resume,connections", "shape")
+	chosen, err := flags.Select(allShapes(), "watch-resume,connections", "shape")
 	var names []string
 	for _, s := range chosen {
 		names = append(names, s.Name)
@@ -46,7 +46,7 @@ func TestShapesAreSelectedByNameOrFamily(t *testing.T) {
 }
 
 func TestShapeThatIsNamedTwiceRunsOnce(t *testing.T) {
-	chosen, err := scenario.Select(allShapes(), "connections-busy,connections,connections-busy", "shape")
+	chosen, err := flags.Select(allShapes(), "connections-busy,connections,connections-busy", "shape")
 	if err != nil || len(chosen) != 2 {
 		t.Errorf("got %d shapes, %v; want 2", len(chosen), err)
 	}

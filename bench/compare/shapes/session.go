@@ -11,8 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
 )
 
@@ -42,19 +41,19 @@ type session struct {
 }
 
 // runOnce starts a member, runs a shape at size n and removes the member.
-func runOnce(ctx context.Context, server probe.Server, sh shape, n int, factor float64) (_ cost, err error) {
+func runOnce(ctx context.Context, server launch.Server, sh shape, n int, factor float64) (_ cost, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(1, factor)*float64(runMax)))
 	defer cancel()
-	flags := append([]string{scenario.LargeQuota, "--bcrypt-cost=4"}, server.Flags...)
-	cfg := members.Config{Program: server.Program, Count: 1, Flags: flags, Prefix: "sluice-shapes-"}
-	c, err := scenario.Start(ctx, cfg, nil)
+	flags := append([]string{launch.LargeQuota, "--bcrypt-cost=4"}, server.Flags...)
+	cfg := launch.Config{Program: server.Program, Count: 1, Flags: flags, Prefix: "sluice-shapes-"}
+	c, err := launch.Start(ctx, cfg, nil)
 	if err != nil {
 		return cost{}, fmt.Errorf("start %s: %w", server.Name, err)
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
 	d := c.Leader
 	defer func() {
-		if err = probe.Explain(d, err); err != nil {
+		if err = launch.Explain(d, err); err != nil {
 			err = fmt.Errorf("%s at size %d: %w", server.Name, n, err)
 		}
 	}()
@@ -105,7 +104,7 @@ type operation func(ctx context.Context, i int) error
 
 // measureAll measures n operations from concurrent clients.
 func (s *session) measureAll(ctx context.Context, n int, op operation) error {
-	return s.measure(ctx, func() (int, error) { return n, probe.Parallel(ctx, clients, n, op) })
+	return s.measure(ctx, func() (int, error) { return n, loop.Parallel(ctx, clients, n, op) })
 }
 
 // repeat measures an operation whose cost depends on the member's state, not on how often it has run.
@@ -113,7 +112,7 @@ func (s *session) repeat(ctx context.Context, workers int, op operation) error {
 	return s.measure(ctx, func() (int, error) {
 		var done atomic.Int64
 		began, limit := time.Now(), time.Duration(max(1, s.factor)*float64(repeatTime))
-		err := probe.Parallel(ctx, workers, scaled(repeatOps, s.factor), func(ctx context.Context, i int) error {
+		err := loop.Parallel(ctx, workers, scaled(repeatOps, s.factor), func(ctx context.Context, i int) error {
 			if i >= workers && time.Since(began) > limit {
 				return nil
 			}
@@ -132,7 +131,7 @@ func key(i int) string { return fmt.Sprintf(prefix+"%09d", i) }
 // fill writes name(0) to name(n-1) in this order, in transactions.
 func (s *session) fill(ctx context.Context, n int, name func(int) string, opts ...clientv3.OpOption) error {
 	put := func(i int) clientv3.Op { return clientv3.OpPut(name(i), smallValue, opts...) }
-	return scenario.Fill(ctx, s, n, 1, txnPuts, put)
+	return launch.Fill(ctx, s, n, 1, txnPuts, put)
 }
 
 // put returns the operation that writes name(i).

@@ -10,8 +10,7 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
+	"sluice/bench/launch"
 	"sluice/bench/report/term"
 )
 
@@ -21,7 +20,7 @@ Runs unusual loads at the sizes N and 10 N on one member of Sluice and one of et
 	`Sluice uses more CPU than etcd, or if its cost per operation more than doubles although the operation itself ` +
 	`does not grow. Needs Linux. --list describes the shapes.`
 
-type shape = scenario.Scenario[load]
+type shape = flags.Scenario[load]
 
 // load has a size of one number, N. Its shape describes the operation, and what N counts.
 type load struct {
@@ -71,7 +70,7 @@ func parse(h host.Host, args []string) (o options, err error) {
 		return o, errors.New("--attempts must be at least 1")
 	}
 	o.sluiceFlags = extra()
-	o.shapes, err = scenario.Select(allShapes(), *only, "shape")
+	o.shapes, err = flags.Select(allShapes(), *only, "shape")
 	return o, err
 }
 
@@ -93,7 +92,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 		out.Table(t)
 		return out.Err()
 	}
-	servers, err := probe.Servers(h, o.sluiceFlags, false)
+	servers, err := launch.Servers(h, o.sluiceFlags, false)
 	if err != nil {
 		return err
 	}
@@ -128,7 +127,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 
 // compare measures a shape at both sizes on both servers. It repeats a marked one, because a garbage collection or a
 // busy machine can raise a cost by chance.
-func (o options) compare(ctx context.Context, s shape, sluice, etcd probe.Server) (result, error) {
+func (o options) compare(ctx context.Context, s shape, sluice, etcd launch.Server) (result, error) {
 	r := result{shape: s}
 	for range o.attempts {
 		for size, times := range [sizes]int{1, sizeRatio} {

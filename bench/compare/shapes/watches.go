@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 )
 
 // firstRevision is the revision of a new member's first change.
@@ -43,7 +43,7 @@ func idleWatchers(watch func(string, int64) *pb.WatchCreateRequest) func(context
 		if err != nil {
 			return err
 		}
-		return s.repeat(ctx, clients, s.put(func(i int) string { return key(2*probe.Scatter(i, n) + 1) }))
+		return s.repeat(ctx, clients, s.put(func(i int) string { return key(2*loop.Scatter(i, n) + 1) }))
 	}
 }
 
@@ -61,7 +61,7 @@ func fanOut(ctx context.Context, s *session, n int) error {
 	}
 	puts := scaled(30_000, s.factor)/n + 1
 	return s.measure(ctx, func() (int, error) {
-		return puts * n, probe.Parallel(ctx, 1, puts, func(ctx context.Context, _ int) error {
+		return puts * n, loop.Parallel(ctx, 1, puts, func(ctx context.Context, _ int) error {
 			if err := s.put(key)(ctx, 0); err != nil {
 				return err
 			}
@@ -114,11 +114,11 @@ func (s *session) resume(ctx context.Context, request watchRequest) error {
 }
 
 func resumeKeys(ctx context.Context, s *session, n int) error {
-	if err := probe.Parallel(ctx, 4*clients, n, s.put(key)); err != nil {
+	if err := loop.Parallel(ctx, 4*clients, n, s.put(key)); err != nil {
 		return err
 	}
 	return s.resume(ctx, func(i int) *pb.WatchCreateRequest {
-		return watchKey(key(probe.Scatter(i, n)), firstRevision)
+		return watchKey(key(loop.Scatter(i, n)), firstRevision)
 	})
 }
 
@@ -131,14 +131,14 @@ func resumeRange(ctx context.Context, s *session, n int) error {
 		return err
 	}
 	others := s.put(func(i int) string { return fmt.Sprint("/other/", i) })
-	if err := probe.Parallel(ctx, 4*clients, n, others); err != nil {
+	if err := loop.Parallel(ctx, 4*clients, n, others); err != nil {
 		return err
 	}
 	return s.resume(ctx, func(int) *pb.WatchCreateRequest { return watchPrefix(prefix, change.Header.Revision) })
 }
 
 func replay(ctx context.Context, s *session, n int) error {
-	if err := probe.Parallel(ctx, 4*clients, n, s.put(always(key(0)))); err != nil {
+	if err := loop.Parallel(ctx, 4*clients, n, s.put(always(key(0)))); err != nil {
 		return err
 	}
 	request := watchKey(key(0), firstRevision)

@@ -10,9 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
 	"sluice/bench/launch/volumes"
+	"sluice/internal/sleep"
 )
 
 // leaseSeconds outlasts a run, because an idle cluster gets no renewals.
@@ -20,7 +19,7 @@ const leaseSeconds = 24 * 60 * 60
 
 // cluster is one server's members, each on its own volume and with its own client.
 type cluster struct {
-	*scenario.Cluster
+	*launch.Running
 	name    string
 	volumes *volumes.Model
 	clients []client
@@ -32,10 +31,10 @@ type client struct {
 	lease clientv3.LeaseID
 }
 
-func startCluster(ctx context.Context, server probe.Server, model *volumes.Model) (_ *cluster, err error) {
+func startCluster(ctx context.Context, server launch.Server, model *volumes.Model) (_ *cluster, err error) {
 	c := &cluster{name: server.Name, volumes: model}
-	cfg := members.Config{Program: server.Program, Count: memberCount, Flags: server.Flags, Prefix: "sluice-stalls-"}
-	c.Cluster, err = scenario.Start(ctx, cfg, func(described *members.Cluster) error {
+	cfg := launch.Config{Program: server.Program, Count: memberCount, Flags: server.Flags, Prefix: "sluice-stalls-"}
+	c.Running, err = launch.Start(ctx, cfg, func(described *launch.Cluster) error {
 		for i, d := range described.Members {
 			d.Dir = filepath.Join(model.Dir(i), "data")
 		}
@@ -75,14 +74,14 @@ func (c *cluster) leader(ctx context.Context) (int, error) {
 			return 0, err
 		}
 	}
-	d, err := c.Cluster.Cluster.Leader(ctx)
+	d, err := c.Cluster.Leader(ctx)
 	return slices.Index(c.Members, d), err
 }
 
 // stall runs the stalls of a turn, and returns when the last one has begun.
 func (c *cluster) stall(ctx context.Context, began time.Time, leader int, stalls []stall) error {
 	for _, s := range stalls {
-		if err := probe.Sleep(ctx, time.Until(began.Add(s.at))); err != nil {
+		if err := sleep.OrError(ctx, time.Until(began.Add(s.at))); err != nil {
 			return err
 		}
 		if err := c.volumes.Stall((leader+s.role)%memberCount, s.length); err != nil {

@@ -10,7 +10,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -89,7 +90,7 @@ func (c *cluster) runTurn(ctx context.Context, s schedule) (turn, error) {
 	for role, watch := range watches {
 		jobs = append(jobs, func(ctx context.Context) error { return l.watch(ctx, role, watch) })
 	}
-	err = probe.Parallel(ctx, len(jobs), len(jobs), func(ctx context.Context, i int) error { return jobs[i](ctx) })
+	err = loop.Parallel(ctx, len(jobs), len(jobs), func(ctx context.Context, i int) error { return jobs[i](ctx) })
 	if err != nil {
 		return turn{}, err
 	}
@@ -103,7 +104,7 @@ func (l *load) send(ctx context.Context, length time.Duration) error {
 	for k, cadence := range cadences {
 		calls.Go(func() {
 			for n, due := 0, cadence.first; due < length; n, due = n+1, due+cadence.interval {
-				if probe.Sleep(ctx, time.Until(l.began.Add(due))) != nil {
+				if !sleep.For(ctx, time.Until(l.began.Add(due))) {
 					return
 				}
 				calls.Go(func() { l.call(ctx, kind(k), n, due) })
@@ -113,7 +114,7 @@ func (l *load) send(ctx context.Context, length time.Duration) error {
 	calls.Wait()
 	for { // a member may still refuse calls after a long stall
 		_, err := l.clients[0].Put(ctx, l.prefix, "")
-		if err == nil || probe.Sleep(ctx, 100*time.Millisecond) != nil {
+		if err == nil || !sleep.For(ctx, 100*time.Millisecond) {
 			return err
 		}
 	}

@@ -41,11 +41,12 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/probe"
-	"sluice/bench/internal/scenario"
+	"sluice/bench/command/flags"
+	"sluice/bench/launch"
 	"sluice/bench/launch/volumes"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/bench/stats"
 )
 
 // single is a scenario with one stall per turn. The zero value stands for the random stalls.
@@ -54,7 +55,7 @@ type single struct {
 	pairs  int // for each role
 }
 
-var scenarios = []scenario.Scenario[single]{
+var scenarios = []flags.Scenario[single]{
 	{Name: "random", About: "each volume stalls for 300 ms, a twentieth of the time"},
 	{Name: "600ms", About: "one volume stalls for 600 ms", Load: single{600 * time.Millisecond, 3}},
 	{Name: "2s", About: "one volume stalls for 2 s", Load: single{2 * time.Second, 1}},
@@ -75,22 +76,22 @@ type comparison struct {
 func main() {
 	var c comparison
 	only := flag.String("only", "", "comma-separated scenarios: random, 600ms, 2s or 30s (default all)")
-	flags := flag.String("sluice-flags", "", "further flags for Sluice's members")
-	flag.IntVar(&c.pairs, "pairs", paired.IntervalRoundsMin,
+	extra := flag.String("sluice-flags", "", "further flags for Sluice's members")
+	flag.IntVar(&c.pairs, "pairs", stats.IntervalRoundsMin,
 		fmt.Sprintf("pairs of turns with random stalls, of %v each; fewer give no interval", randomTurn))
 	flag.Uint64Var(&c.seed, "seed", 1, "seed of the random stalls")
 	flag.StringVar(&c.other, "against", "", "a program to compare with instead of etcd, such as an earlier Sluice")
 	flag.BoolVar(&c.together, "together", false, "run the two turns of a pair at once")
 	flag.Parse()
-	c.flags = strings.Fields(*flags)
-	scenario.Main("stalls", func(ctx context.Context) error { return c.run(ctx, *only) })
+	c.flags = strings.Fields(*extra)
+	flags.Main("stalls", func(ctx context.Context) error { return c.run(ctx, *only) })
 }
 
 func (c *comparison) run(ctx context.Context, names string) (err error) {
 	if c.pairs < 1 {
 		return errors.New("-pairs must be positive")
 	}
-	chosen, err := scenario.Select(scenarios, names, "scenario")
+	chosen, err := flags.Select(scenarios, names, "scenario")
 	if err != nil {
 		return err
 	}
@@ -126,20 +127,20 @@ func (c *comparison) run(ctx context.Context, names string) (err error) {
 	return nil
 }
 
-func (c *comparison) servers() ([]probe.Server, error) {
+func (c *comparison) servers() ([]launch.Server, error) {
 	sluice, err := process.Sluice()
 	if err != nil {
 		return nil, err
 	}
-	other := probe.Server{Name: "other", Program: c.other}
+	other := launch.Server{Name: "other", Program: c.other}
 	if c.other == "" {
 		tools, err := process.Oracle()
 		if err != nil {
 			return nil, err
 		}
-		other = probe.Server{Name: "etcd", Program: tools.Etcd}
+		other = launch.Server{Name: "etcd", Program: tools.Etcd}
 	}
-	return []probe.Server{{Name: "Sluice", Program: sluice, Flags: c.flags}, other}, nil
+	return []launch.Server{{Name: "Sluice", Program: sluice, Flags: c.flags}, other}, nil
 }
 
 // pair runs one turn on each side, in the given order.
@@ -148,7 +149,7 @@ func (c *comparison) pair(ctx context.Context, sides []int, s schedule) (turns [
 	if c.together {
 		atOnce = len(sides)
 	}
-	err = probe.Parallel(ctx, atOnce, len(sides), func(ctx context.Context, i int) (err error) {
+	err = loop.Parallel(ctx, atOnce, len(sides), func(ctx context.Context, i int) (err error) {
 		cluster := c.clusters[sides[i]]
 		if turns[sides[i]], err = cluster.runTurn(ctx, s); err != nil {
 			return fmt.Errorf("%s: %w", cluster.name, err)
@@ -161,7 +162,7 @@ func (c *comparison) pair(ctx context.Context, sides []int, s schedule) (turns [
 func (c *comparison) random(ctx context.Context) error {
 	var sides [2][]turn
 	var noQuorum time.Duration
-	for n, order := range paired.Rounds(c.pairs, 0, 1) {
+	for n, order := range stats.Rounds(c.pairs, 0, 1) {
 		s := randomSchedule(c.seed, n)
 		turns, err := c.pair(ctx, order, s)
 		if err != nil {
@@ -179,7 +180,7 @@ func (c *comparison) single(ctx context.Context, load single) error {
 	for role, name := range []string{"leader", "follower"} {
 		s := singleSchedule(role, load.length)
 		var sides [2][]turn
-		for _, order := range paired.Rounds(load.pairs, 0, 1) {
+		for _, order := range stats.Rounds(load.pairs, 0, 1) {
 			turns, err := c.pair(ctx, order, s)
 			if err != nil {
 				return err

@@ -5,8 +5,7 @@ import (
 	"io"
 	"time"
 
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/scenario"
+	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
 
@@ -52,15 +51,15 @@ func tailRatio(sides [2][]turn, include func(sample) bool) string {
 			latencies[side] = append(latencies[side], &count([]turn{t}, include).latency)
 		}
 	}
-	ratio, low, high := paired.TailRatio(latencies[0], latencies[1])
-	if len(sides[0]) < paired.IntervalRoundsMin {
+	ratio, low, high := stats.TailRatio(latencies[0], latencies[1])
+	if len(sides[0]) < stats.IntervalRoundsMin {
 		return fmt.Sprintf("%.3f", ratio)
 	}
 	return fmt.Sprintf("%.3f (%.3f-%.3f)", ratio, low, high)
 }
 
 func reportRandom(w io.Writer, other string, sides [2][]turn, noQuorum float64) error {
-	out := scenario.Report{Out: w, Widths: []int{-12, -7, 8, 8, 12, 7, 21}}
+	out := term.Report{Out: w, Widths: []int{-12, -7, 8, 8, 12, 7, 21}}
 	out.Linef("Two volumes stalled together %.2f %% of the time.", 100*noQuorum)
 	out.Row("", "", "p50, ms", "p99, ms", "waited", "failed", "p99 ratio (95% CI)")
 	for k, name := range kindNames {
@@ -83,8 +82,8 @@ func newLeaders(turns []turn) (n int) {
 	return n
 }
 
-func singleReport(w io.Writer) *scenario.Report {
-	out := &scenario.Report{Out: w, Widths: []int{-9, -7, -15, 11, 11, 11, 11, 7, 12, 11}}
+func singleReport(w io.Writer) *term.Report {
+	out := &term.Report{Out: w, Widths: []int{-9, -7, -15, 11, 11, 11, 11, 7, 12, 11}}
 	out.Row("", "", "", "puts", "reads", "renewals", "events")
 	out.Row("stalled", "server", "through", "waited", "waited", "waited", "waited", "failed", "longest, ms", "new leader")
 	return out
@@ -93,7 +92,7 @@ func singleReport(w io.Writer) *scenario.Report {
 // covers reports whether a sample was due so early in the stall that waiting for its end would count as having waited.
 func (st stall) covers(s sample) bool { return st.at <= s.due && s.due < st.at+st.length-waitedMin }
 
-func reportSingle(out *scenario.Report, role, server string, st stall, turns []turn) {
+func reportSingle(out *term.Report, role, server string, st stall, turns []turn) {
 	for i, through := range []string{"that member", "other members"} {
 		during := func(s sample) bool { return st.covers(s) && (s.role == st.role) == (i == 0) }
 		row := []string{role, server, through}

@@ -1,5 +1,5 @@
-// Package compare has the commands that measure Sluice against etcd: compare, interference and check.
-package compare
+// Package workloads runs every workload on Sluice and on etcd, and prints the ratios.
+package workloads
 
 import (
 	"context"
@@ -15,12 +15,12 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/probe"
+	"sluice/bench/compare/workloads/workload"
+	"sluice/bench/launch"
+	"sluice/bench/process"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
-	"sluice/bench/process"
-	"sluice/bench/compare/workloads/workload"
+	"sluice/bench/stats"
 )
 
 // sessionNice holds the nice value of the whole login session, including the members.
@@ -101,25 +101,21 @@ func runCompare(ctx context.Context, o compareOptions) (err error) {
 	if o.details {
 		c.results.printGateSummary(c.out)
 	}
-	c.results.printRatios(c.out, o.subject())
+	c.results.printRatios(c.out, "Sluice")
 	return errors.Join(c.out.Err(), c.results.drawing().Store(o.report), c.results.failures())
 }
 
 // findPrograms finds or builds the two servers.
 func (c *comparison) findPrograms(dir string) (err error) {
 	if !c.alone {
-		tools, err := probe.Etcd(c.Host)
+		tools, err := launch.Etcd(c.Host)
 		if err != nil {
 			return err
 		}
 		c.theirs = workload.Program{Name: "etcd", Path: tools.Etcd, Flags: c.etcdFlags, Env: c.etcdEnv}
 	}
 	c.ours = workload.Program{Name: "sluice", Flags: c.sluiceFlags, Env: c.sluiceEnv}
-	if !c.floor {
-		c.ours.Path, err = c.Program()
-	} else if c.ours.Path, err = process.Floor(dir); errors.Is(err, process.ErrNoSource) {
-		err = errors.New("--floor needs Sluice's source and Go: use 'go run ./bench compare --floor' in a checkout")
-	}
+	c.ours.Path, err = c.Program()
 	return err
 }
 
@@ -224,9 +220,6 @@ func (c *comparison) group(ctx context.Context, dir string, family workload.Fami
 		r := CellResult{
 			Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Gates: cell.Gates, Event: cell.Event,
 		}
-		if c.floor { // in its name, so that no table, drawing or later comparison takes it for Sluice's
-			r.Cell += "; the floor in place of Sluice"
-		}
 		warms := !cell.Alone && !cell.Event
 		err := c.cell(ctx, cell, members, &r, !warm && warms)
 		warm = warm || warms
@@ -276,7 +269,7 @@ func (c *comparison) cell(
 			}
 		}
 	}
-	for pair, order := range paired.Rounds(pairs, members...) {
+	for pair, order := range stats.Rounds(pairs, members...) {
 		for _, m := range order {
 			c.progress.Showf("%s: pair %d of %d, %s: %s", nameOf(r.Family), pair+1, pairs, m.Name, cell.Name)
 			if err := c.settle(ctx); err != nil {

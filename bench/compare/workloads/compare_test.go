@@ -1,4 +1,4 @@
-package compare
+package workloads
 
 import (
 	"bytes"
@@ -10,11 +10,10 @@ import (
 	"testing"
 
 	"sluice/bench/command/host"
+	"sluice/bench/compare/workloads/workload"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
-	"sluice/bench/compare/workloads/workload"
 	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/optional"
 
 	"go.uber.org/goleak"
 
@@ -23,7 +22,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	optional.Tests("check-perf", "TestEtcdctlCheck")
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) { process.CleanUp(); os.Exit(code) }))
 }
 
@@ -220,33 +218,5 @@ func TestCommandLine(t *testing.T) {
 	o, err = parseCompare(testHost(io.Discard), "compare", []string{"-quick"})
 	if err != nil || o.pairs != 2 || o.settings.Trials != 3 {
 		t.Errorf("quick: %+v, %v", o, err)
-	}
-}
-
-// The floor serves both clients, alone and as a cluster, and does not leave out the writes that it is about.
-func TestCompareFloor(t *testing.T) {
-	longtest.Only(t)
-	external.Need(t)
-	file := filepath.Join(t.TempDir(), "results.json")
-	o, err := parseCompare(testHost(io.Discard), "compare", []string{
-		"-floor", "-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "100", "-duration", "1m", "-json", file,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := runCompare(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
-	saved, err := load(file)
-	if err != nil || len(saved.Cells) != 4 {
-		t.Fatalf("%+v, %v", saved, err)
-	}
-	// Log and answer; in a cluster also a message to each follower, and log and answer of one of them.
-	writes := map[string]float64{"W1": 2, "W14": 6}
-	for _, c := range saved.Cells {
-		s := c.Sluice[0]
-		if s[workload.Ops] != 100 || s[workload.Writes] < 0.95*writes[c.Family] || !strings.Contains(c.Cell, "floor") {
-			t.Errorf("%s %s: %v", c.Family, c.Cell, s)
-		}
 	}
 }

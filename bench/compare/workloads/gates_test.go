@@ -1,12 +1,12 @@
-package compare
+package workloads
 
 import (
 	"bytes"
 	"strings"
 	"testing"
 
-	"sluice/bench/report/term"
 	"sluice/bench/compare/workloads/workload"
+	"sluice/bench/report/term"
 )
 
 // A gate's row has the ratio, its interval, the limit and the goal, each with its own verdict.

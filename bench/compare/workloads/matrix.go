@@ -1,8 +1,8 @@
-package compare
+package workloads
 
 import (
-	"sluice/bench/report/term"
 	"sluice/bench/compare/workloads/workload"
+	"sluice/bench/report/term"
 )
 
 // matrixRow is one kind of short request.

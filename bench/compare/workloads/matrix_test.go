@@ -1,4 +1,4 @@
-package compare
+package workloads
 
 import (
 	"bytes"
@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/report/term"
 	"sluice/bench/compare/workloads/workload"
+	"sluice/bench/report/term"
 	"sluice/tests/testkit/external"
 	"sluice/tests/testkit/longtest"
 )

@@ -1,4 +1,4 @@
-package compare
+package workloads
 
 import (
 	"errors"
@@ -32,7 +32,6 @@ type compareOptions struct {
 	headline    bool
 	details     bool
 	alone       bool     // without etcd
-	floor       bool     // with the floor program instead of Sluice
 	only        []string // IDs of families; empty is all
 	match       string   // part of a cell's name
 	dir         string   // of the data
@@ -60,8 +59,6 @@ func (o *compareOptions) register(f *flags.Set) {
 	f.IntVar(&o.settings.Trials, "trials", 0, "`number` of failovers of each kind (default 20, or 3 with --quick)")
 	f.RTT(&o.settings.RTT)
 	f.BoolVar(&o.alone, "alone", false, "measure only Sluice")
-	f.BoolVar(&o.floor, "floor", false,
-		"instead of Sluice, measure a minimal program that logs and replicates one client's puts")
 	f.StringVar(&o.match, "match", "", "run only the cases whose name contains this `text`")
 	f.StringVar(&o.dir, "dir", "", "create the temporary data directories in this `directory`")
 	f.StringVar(&o.save, "json", "", "save all samples to this `file`")
@@ -138,16 +135,8 @@ func (o *compareOptions) fillDefaults() {
 // selects reports whether a cell of a chosen family is to be run.
 func (o *compareOptions) selects(family workload.Family, cell workload.Cell) bool {
 	headline := slices.Contains(headlineCells(family.ID), cell.Name)
-	if o.quick && cell.Long || o.floor && !cell.Floor || o.headline && !headline {
+	if o.quick && cell.Long || o.headline && !headline {
 		return false
 	}
 	return strings.Contains(cell.Name, o.match)
-}
-
-// subject names what is compared with etcd.
-func (o *compareOptions) subject() string {
-	if o.floor {
-		return "the floor program"
-	}
-	return "Sluice"
 }

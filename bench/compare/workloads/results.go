@@ -1,4 +1,4 @@
-package compare
+package workloads
 
 import (
 	"errors"
@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"sluice/bench/compare/workloads/workload"
 	"sluice/bench/report/chart"
 	"sluice/bench/report/saved"
 	"sluice/bench/stats"
-	"sluice/bench/compare/workloads/workload"
 )
 
 // Results are everything that a comparison has measured, as it is saved.

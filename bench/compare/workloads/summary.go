@@ -1,13 +1,13 @@
-package compare
+package workloads
 
 import (
 	"math"
 	"slices"
 
+	"sluice/bench/compare/workloads/workload"
 	"sluice/bench/report/chart"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
-	"sluice/bench/compare/workloads/workload"
 )
 
 // stolenPercentMax is the steal time above which tail latencies may be the hypervisor's.

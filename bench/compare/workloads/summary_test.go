@@ -1,4 +1,4 @@
-package compare
+package workloads
 
 import (
 	"bytes"
@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/report/term"
 	"sluice/bench/compare/workloads/workload"
+	"sluice/bench/report/term"
 )
 
 func TestEveryWorkloadHasANameAndKeepsItsAlias(t *testing.T) {

@@ -1,13 +1,13 @@
-package compare
+package workloads
 
 import (
 	"fmt"
 	"math"
 	"slices"
 
+	"sluice/bench/compare/workloads/workload"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
-	"sluice/bench/compare/workloads/workload"
 )
 
 // median formats the median of a metric over the runs.

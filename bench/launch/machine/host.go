@@ -1,11 +1,10 @@
-package trial
+package machine
 
 import (
 	"errors"
 	"fmt"
 	"os"
 
-	"sluice/tests/outage/internal/schedule"
 	"sluice/bench/process"
 )
 
@@ -29,17 +28,6 @@ func Inspect(dir string) (h Host) {
 	h.Syncs = idle.Spawn()
 	idle.Kill()
 	return h
-}
-
-// Lacks returns why the scenario cannot run here, or nil.
-func (h Host) Lacks(s schedule.Scenario) error {
-	switch n := needsOf(s); {
-	case n.volumes && h.Volumes != nil:
-		return h.Volumes
-	case n.syncs:
-		return h.Syncs
-	}
-	return nil
 }
 
 // Mount puts a memory file system on dir, if this machine can mount one. Calling release removes it.

@@ -1,4 +1,4 @@
-package main
+package machine
 
 import (
 	"context"
@@ -8,12 +8,12 @@ import (
 	"syscall"
 )
 
-// isolatedVariable is set in the process that runIsolated starts.
-const isolatedVariable = "SLUICE_OUTAGE_ISOLATED"
+// isolatedVariable is set in the process that RunIsolated starts.
+const isolatedVariable = "SLUICE_ISOLATED"
 
-// runIsolated runs this command again in a mount namespace, so that no mount outlives it. A user namespace lets other
+// RunIsolated runs this command again in a mount namespace, so that no mount outlives it. A user namespace lets other
 // users than root mount volumes. It returns false if the caller must do the work itself.
-func runIsolated(ctx context.Context) (status int, ok bool) {
+func RunIsolated(ctx context.Context) (status int, ok bool) {
 	self, err := os.Executable()
 	if err != nil || os.Getenv(isolatedVariable) != "" {
 		return 0, false
@@ -35,7 +35,7 @@ func runIsolated(ctx context.Context) (status int, ok bool) {
 	_ = cmd.Wait() // the exit status says it all
 	status = cmd.ProcessState.ExitCode()
 	if status < 0 {
-		status = exitError
+		status = 1
 	}
 	return status, true
 }

@@ -1,8 +1,8 @@
 //go:build !linux
 
-package main
+package machine
 
 import "context"
 
-// runIsolated returns false, because only Linux has mount namespaces.
-func runIsolated(context.Context) (status int, ok bool) { return 0, false }
+// RunIsolated returns false, because only Linux has mount namespaces.
+func RunIsolated(context.Context) (status int, ok bool) { return 0, false }

@@ -1,4 +1,4 @@
-package main
+package machine
 
 import (
 	"fmt"
@@ -38,8 +38,8 @@ func ownCPUTime() (sum time.Duration) {
 	return sum
 }
 
-// startMeter measures time and CPU use until stop is called, which returns the report.
-func startMeter() (stop func() string) {
+// StartMeter measures time and CPU use until stop is called, which returns the report.
+func StartMeter() (stop func() string) {
 	start, used := time.Now(), ownCPUTime()
 	stopped, load := make(chan struct{}), make(chan string)
 	go func() {

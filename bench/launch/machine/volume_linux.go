@@ -1,4 +1,4 @@
-package trial
+package machine
 
 import (
 	"errors"
@@ -19,8 +19,8 @@ func resize(dir string, bytes int64) error {
 	return syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", bytes))
 }
 
-// fill leaves freeBytes on the volume. It shrinks the volume, because a file that took the space would cost memory.
-func fill(dir string, freeBytes int64) error {
+// Fill leaves freeBytes on the volume. It shrinks the volume, because a file that took the space would cost memory.
+func Fill(dir string, freeBytes int64) error {
 	for attempt := 0; ; attempt++ {
 		var s syscall.Statfs_t
 		if err := syscall.Statfs(dir, &s); err != nil {
@@ -34,5 +34,5 @@ func fill(dir string, freeBytes int64) error {
 	}
 }
 
-// unfill undoes fill.
-func unfill(dir string) error { return resize(dir, volumeBytes) }
+// Unfill undoes Fill.
+func Unfill(dir string) error { return resize(dir, volumeBytes) }

@@ -1,4 +1,4 @@
-package load
+package builtin
 
 import (
 	"context"

@@ -1,5 +1,5 @@
 // Package load generates load with the standard etcd client. All its keys are under one prefix.
-package load
+package builtin
 
 import (
 	"context"

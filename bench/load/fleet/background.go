@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 )
 
 // place puts the members' data on their volumes, and prepares the first member's backups.
-func (r *Runner) place(c *members.Cluster) (err error) {
+func (r *Runner) place(c *launch.Cluster) (err error) {
 	if v := r.launch.Volumes; v != nil {
 		for i, d := range c.Members {
 			dir := filepath.Join(v.Dir(i), "member")
@@ -67,7 +68,7 @@ func (t *trial) rush(ctx context.Context, schedules []schedule, length time.Dura
 			writes = append(writes, q)
 		}
 	}
-	return probe.Parallel(ctx, rushSenders, len(writes), func(ctx context.Context, i int) error {
+	return loop.Parallel(ctx, rushSenders, len(writes), func(ctx context.Context, i int) error {
 		return (&sender{store: t.store}).send(ctx, writes[i])
 	})
 }
@@ -109,7 +110,7 @@ func (t *trial) backUp(ctx context.Context) error {
 		return errors.Join(err, f.Sync(), f.Close())
 	}
 	err := errors.Join(os.RemoveAll(path+".taken"), os.Remove(path))
-	for deadline := time.Now().Add(restartTimeout); err == nil; err = probe.Sleep(ctx, 50*time.Millisecond) {
+	for deadline := time.Now().Add(restartTimeout); err == nil; err = sleep.OrError(ctx, 50*time.Millisecond) {
 		if saved, _ := filepath.Glob(filepath.Join(path, "*.db")); len(saved) > 0 {
 			return errors.Join(os.Rename(path, path+".taken"), os.WriteFile(path, nil, 0o600))
 		} else if time.Now().After(deadline) {
@@ -136,7 +137,7 @@ func (t *trial) returnMember(ctx context.Context) error {
 	return t.underLoad(ctx, []Phase{{name: NameMemberReturn, work: func(t *trial, ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 		defer cancel()
-		if err := probe.AwaitRevision(ctx, d, t.start); err != nil {
+		if err := launch.AwaitRevision(ctx, d, t.start); err != nil {
 			return err
 		}
 		metrics, err := d.Scrape(ctx)

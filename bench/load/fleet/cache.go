@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 // progressPeriod is the least time between two progress requests of an API server's watch.
@@ -80,7 +80,7 @@ func (c *watchCache) requestProgress(ctx context.Context, stream pb.Watch_WatchC
 			return
 		}
 		for c.waiting.Load() > 0 {
-			if stream.Send(request) != nil || probe.Sleep(ctx, progressPeriod) != nil {
+			if stream.Send(request) != nil || !sleep.For(ctx, progressPeriod) {
 				return // the receiver reports the stream's error
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -135,7 +135,7 @@ func (f *filler) retry(ctx context.Context, txn *pb.TxnRequest) (int64, error) {
 		if !passing || time.Since(began) > fillPatience {
 			return 0, err
 		}
-		if err := probe.Sleep(ctx, 200*time.Millisecond); err != nil {
+		if err := sleep.OrError(ctx, 200*time.Millisecond); err != nil {
 			return 0, err
 		}
 	}

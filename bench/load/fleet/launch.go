@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sluice/bench/load/builtin"
 	"sluice/bench/launch"
+	"sluice/bench/load/builtin"
 	"sluice/bench/process"
 )
 
@@ -36,7 +36,7 @@ type Launch struct {
 	Volumes     Volumes       // nil for the disk of Parent
 	OwnBackups  bool          // the program has --backup-dir
 
-	SlowDisk members.SlowDisk
+	SlowDisk launch.SlowDisk
 }
 
 // Volumes are modelled volumes, one for each member.
@@ -105,7 +105,7 @@ func (o Options) quota(nodes int) int64 {
 // start starts the members with an empty store. After an error, none is left.
 func (r *Runner) start(ctx context.Context) error {
 	l := r.launch
-	c, err := members.New(members.Config{
+	c, err := launch.New(launch.Config{
 		Program: l.Program, Count: l.Count, Flags: l.Flags, Parent: l.Parent, RTT: l.RTT, SlowDisk: l.SlowDisk,
 	})
 	if err != nil {
@@ -118,7 +118,7 @@ func (r *Runner) start(ctx context.Context) error {
 	if err := c.StartWatched(ctx); err != nil {
 		return err
 	}
-	session := &load.Session{Prefix: "/registry/", Timeout: l.Timeout}
+	session := &builtin.Session{Prefix: "/registry/", Timeout: l.Timeout}
 	serving := l.Count
 	if r.options.runs(NameMemberReturn) {
 		serving-- // the last member will be away

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 // The names of the phases.
@@ -39,7 +39,7 @@ type Phase struct {
 func Steady(length time.Duration) Phase { return timed(NameSteady, steadyPace, length) }
 
 func timed(name string, p pace, length time.Duration) Phase {
-	return Phase{name, p, length, func(_ *trial, ctx context.Context) error { return probe.Sleep(ctx, length) }}
+	return Phase{name, p, length, func(_ *trial, ctx context.Context) error { return sleep.OrError(ctx, length) }}
 }
 
 // Compaction compacts to the revision at which the phase before it began.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"sluice/bench/load/builtin"
 	"sluice/bench/launch"
+	"sluice/bench/load/builtin"
 	"sluice/bench/process"
 )
 
@@ -21,7 +21,7 @@ type Runner struct {
 
 	// Of members that the Runner started.
 	launch      Launch
-	started     *members.Cluster
+	started     *launch.Cluster
 	memoryLimit int64 // bytes for each member; 0 without a limit
 	nodesMax    int   // the largest model that fits on the disk
 	overloaded  bool  // the last trial failed, and may have left a backlog or an oversized file
@@ -42,7 +42,7 @@ func newRunner(o Options) *Runner {
 // Attach returns a Runner for a running cluster. The session needs Connections connections, and the caller cleans and
 // closes it. checkQuota refuses a growth of the database that would endanger the cluster.
 func Attach(
-	o Options, session *load.Session, daemons []*process.Daemon,
+	o Options, session *builtin.Session, daemons []*process.Daemon,
 	checkQuota func(ctx context.Context, growthBytes float64) error,
 ) *Runner {
 	r := newRunner(o)

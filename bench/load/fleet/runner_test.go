@@ -14,7 +14,7 @@ func TestRunningClusterIsCompactedOnlyOnRequest(t *testing.T) {
 		return slices.ContainsFunc(o.phases(), func(p Phase) bool { return p.name == NameCompaction })
 	}
 	// The session has no connections, so a request would panic.
-	err := Attach(o, new(load.Session), nil, nil).store.compact(t.Context(), 1)
+	err := Attach(o, new(builtin.Session), nil, nil).store.compact(t.Context(), 1)
 	if compacts() || !errors.Is(err, errForeign) {
 		t.Errorf("without --compact: the phase runs: %t, and a compaction gives %v", compacts(), err)
 	}

@@ -40,7 +40,7 @@ type object struct {
 
 // store is the benchmark's data in a cluster, and the requests that change it.
 type store struct {
-	session    *load.Session
+	session    *builtin.Session
 	mayCompact bool
 	values     corpus
 	options    []grpc.CallOption
@@ -58,7 +58,7 @@ type store struct {
 	leaseKeys int
 }
 
-func newStore(session *load.Session, mayCompact bool) *store {
+func newStore(session *builtin.Session, mayCompact bool) *store {
 	return &store{session: session, mayCompact: mayCompact, values: newCorpus(), options: callOptions()}
 }
 

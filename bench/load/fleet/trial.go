@@ -9,7 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -93,7 +94,7 @@ func (t *trial) fill(ctx context.Context) error {
 		err = t.age(ctx)
 	}
 	if err == nil && t.options.Extended {
-		err = probe.Sleep(ctx, settleTime)
+		err = sleep.OrError(ctx, settleTime)
 	}
 	return err
 }
@@ -260,6 +261,6 @@ func (t *trial) restartMember(ctx context.Context) error {
 	return t.observe(ctx, Phase{name: NameMemberRestart, work: func(t *trial, ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, restartTimeout)
 		defer cancel()
-		return probe.AwaitRevision(ctx, d, t.store.revision())
+		return launch.AwaitRevision(ctx, d, t.store.revision())
 	}}, nil)
 }

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 // rewatchPause is the wait before a broken watch is opened again.
@@ -38,7 +38,7 @@ func (t *trial) watch(ctx context.Context, apiServer int, r Resource, revision i
 			if err := t.receive(ctx, w); ctx.Err() == nil {
 				t.recorder.fail(fmt.Errorf("watch the %s: %w", r, rpctypes.Error(err)))
 			}
-			_ = probe.Sleep(ctx, rewatchPause) // the loop's condition checks ctx
+			_ = sleep.OrError(ctx, rewatchPause) // the loop's condition checks ctx
 		}
 	}()
 }
@@ -88,7 +88,7 @@ func (t *trial) awaitEvents(ctx context.Context) {
 	for _, watchers := range t.watchers {
 		for r, w := range watchers {
 			for w.seen.Load() < t.store.written[r].Load() {
-				if probe.Sleep(ctx, 10*time.Millisecond) != nil {
+				if !sleep.For(ctx, 10*time.Millisecond) {
 					return
 				}
 				if time.Now().After(deadline) {

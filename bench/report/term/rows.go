@@ -1,4 +1,4 @@
-package scenario
+package term
 
 import (
 	"fmt"
@@ -35,12 +35,4 @@ func (r *Report) Row(cells ...string) {
 func Ratio(over, under []float64) string {
 	r := stats.PairedRatio(over, under)
 	return fmt.Sprintf("%.2f (%.2f-%.2f)", r.Median, r.Low, r.High)
-}
-
-// Column returns one figure of each run.
-func Column[Run any](runs []Run, of func(Run) float64) (values []float64) {
-	for _, r := range runs {
-		values = append(values, of(r))
-	}
-	return values
 }

@@ -9,7 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 	"sluice/stages/wire"
 )
 
@@ -71,7 +71,7 @@ func (d dataset) compactionTarget() int64 { return d.last() - 1 }
 func object(n int) (key []byte, valueBytes int) {
 	random := rand.New(rand.NewPCG(uint64(n), 0))
 	i := 0
-	for draw := probe.Scatter(n, 10_000); draw >= kinds[i].perTenThousand; i++ {
+	for draw := loop.Scatter(n, 10_000); draw >= kinds[i].perTenThousand; i++ {
 		draw -= kinds[i].perTenThousand
 	}
 	k := kinds[i]
@@ -108,13 +108,13 @@ func (e *encoder) appendRecord(dst []byte, position int) []byte {
 	return wire.AppendBytesField(dst, 5, e.scratch)
 }
 
-// shuffle is a permutation of 0 to n-1. Unlike with probe.Scatter alone, every 20th result has the usual mix of kinds.
+// shuffle is a permutation of 0 to n-1. Unlike with loop.Scatter alone, every 20th result has the usual mix of kinds.
 func shuffle(i, n int) int {
 	const block = 1009
 	if whole := n / block * block; i < whole {
 		i = i%block*(n/block) + i/block
 	}
-	return probe.Scatter(i, n)
+	return loop.Scatter(i, n)
 }
 
 // revisionKey encodes a revision as in the database.

@@ -7,7 +7,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
 )
 
 const (
@@ -78,5 +78,5 @@ func putFiller(tx *bolt.Tx, id int) error {
 	if err != nil {
 		return err
 	}
-	return nested.Put(fillerBucket, make([]byte, 1+probe.Scatter(id, 2*fillerBytes)))
+	return nested.Put(fillerBucket, make([]byte, 1+loop.Scatter(id, 2*fillerBytes)))
 }

@@ -12,7 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
 )
 
@@ -20,12 +21,12 @@ import (
 func (t *trial) verify(ctx context.Context) error {
 	began, all := time.Now(), t.cluster.Members
 	err := t.whileAlive(ctx, func(ctx context.Context) error {
-		return probe.Parallel(ctx, len(all), len(all), func(ctx context.Context, i int) error {
+		return loop.Parallel(ctx, len(all), len(all), func(ctx context.Context, i int) error {
 			hash, err := hashKV(ctx, all[i], t.data.last())
 			if err == nil && hash != t.hash {
 				err = fmt.Errorf("HASH MISMATCH: member %s has %d, want %d", all[i].Name, hash, t.hash)
 			}
-			return probe.Explain(all[i], err)
+			return launch.Explain(all[i], err)
 		})
 	})
 	if err != nil {

@@ -14,11 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
 	"sluice/bench/compare/store/scale"
-	"sluice/bench/report/term"
+	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
 )
 
 const (
@@ -71,13 +70,13 @@ func (c Config) Check() error {
 // trial takes one server through the steps.
 type trial struct {
 	Config
-	server probe.Server
+	server launch.Server
 	out    *term.Writer
 	report func(Row)
 	data   dataset
 	hash   uint32 // what every member must report
 
-	cluster *members.Cluster
+	cluster *launch.Cluster
 	member  *process.Daemon
 	learner *process.Daemon // nil outside the join
 	flags   []string        // the member's, without those of a single step
@@ -88,7 +87,7 @@ type trial struct {
 
 // Run measures one server. It prints each row to out and passes it to report. After a step that failed, it continues
 // if the member can serve again.
-func (c Config) Run(ctx context.Context, server probe.Server, out *term.Writer, report func(Row)) (err error) {
+func (c Config) Run(ctx context.Context, server launch.Server, out *term.Writer, report func(Row)) (err error) {
 	t := &trial{Config: c, server: server, out: out, report: report}
 	if t.data, err = newDataset(c.Keys); err != nil {
 		return err
@@ -104,7 +103,7 @@ func (c Config) Run(ctx context.Context, server probe.Server, out *term.Writer, 
 		defer func() { err = errors.Join(err, g.remove()) }()
 	}
 	t.flags = append([]string{fmt.Sprint("--quota-backend-bytes=", 2*t.data.fileBytes()+2<<30)}, server.Flags...)
-	t.cluster, err = members.New(members.Config{
+	t.cluster, err = launch.New(launch.Config{
 		Program: server.Program, Count: 1, Flags: t.flags, Parent: c.Dir, Prefix: "sluice-life-",
 	})
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
@@ -31,7 +31,7 @@ const (
 // dial returns a connection that reconnects quickly and repeats no call.
 func dial(d *process.Daemon) (*grpc.ClientConn, error) {
 	const retry = 50 * time.Millisecond
-	return grpc.NewClient("passthrough:///"+probe.Address(d), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	return grpc.NewClient("passthrough:///"+launch.Address(d), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: retry, Multiplier: 1, MaxDelay: retry}, MinConnectTimeout: callTimeout,
 		}),

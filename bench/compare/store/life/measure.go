@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
+	"sluice/internal/sleep"
 )
 
 // leadTime is how long the load runs before a member is stopped or killed.
@@ -28,7 +28,7 @@ func (t *trial) measure(ctx context.Context, m measurement) error {
 		return err
 	}
 	if m.interrupt != nil {
-		if err = probe.Sleep(ctx, leadTime); err == nil {
+		if err = sleep.OrError(ctx, leadTime); err == nil {
 			err = m.interrupt()
 		}
 	}
@@ -47,7 +47,7 @@ func (t *trial) measure(ctx context.Context, m measurement) error {
 	}
 	l.stop()
 	if r.Err == nil && m.name != "stop" && exited(t.member) { // the calls that waited can exhaust its memory
-		r.Err = members.ExitError(t.member)
+		r.Err = launch.ExitError(t.member)
 	}
 	r.FileBytes, r.MemoryKills, r.FailedCalls = fileBytes(t.member), t.kills()-kills, l.failed
 	r.WriteP99, r.WriteMax = time.Duration(l.writes.Quantile(0.99)), time.Duration(l.writes.Quantile(1))

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 )
 
@@ -43,7 +42,7 @@ func (t *trial) start(ctx context.Context, g cgroup, m *meter, flags ...string) 
 	if m != nil {
 		m.watch(t.member.PID())
 	}
-	return probe.AwaitRevision(ctx, t.member, 1)
+	return launch.AwaitRevision(ctx, t.member, 1)
 }
 
 // stop ends the member in order. Unlike with Daemon.Stop, only ctx limits the wait.
@@ -59,7 +58,7 @@ func (t *trial) stop(ctx context.Context) error {
 	}
 	// etcd ends by raising the signal again.
 	if status, _ := t.member.State().Sys().(syscall.WaitStatus); status != 0 && status.Signal() != syscall.SIGTERM {
-		return members.ExitError(t.member)
+		return launch.ExitError(t.member)
 	}
 	return nil
 }
@@ -74,7 +73,7 @@ func (t *trial) prepare(ctx context.Context, s step) error {
 	case s.startsMember:
 		return nil
 	case !exited(t.member):
-		return probe.AwaitRevision(ctx, t.member, 1)
+		return launch.AwaitRevision(ctx, t.member, 1)
 	case fileBytes(t.member) == 0:
 		return errors.New("the restore left no database")
 	}
@@ -123,5 +122,5 @@ func (t *trial) whileAlive(ctx context.Context, work func(context.Context) error
 		case <-ctx.Done():
 		}
 	}()
-	return probe.Explain(t.member, work(ctx))
+	return launch.Explain(t.member, work(ctx))
 }

@@ -15,7 +15,7 @@ type Usage struct {
 	ReadBytes, AnonymousBytesMax int64
 }
 
-// meter adds up the usage of processes. Unlike probe.Measure, it keeps the samples of a process that exits.
+// meter adds up the usage of processes. Unlike launch.Measure, it keeps the samples of a process that exits.
 type meter struct {
 	done     chan struct{}
 	samplers sync.WaitGroup

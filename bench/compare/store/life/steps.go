@@ -8,7 +8,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/internal/sleep"
 )
 
 // step is one event in the life of a store.
@@ -116,7 +117,7 @@ func (t *trial) join(ctx context.Context) error {
 			return err
 		}
 		learner.watch(t.learner.PID())
-		return probe.AwaitRevision(ctx, t.learner, leader.Header.Revision, clientv3.WithSerializable())
+		return launch.AwaitRevision(ctx, t.learner, leader.Header.Revision, clientv3.WithSerializable())
 	})
 	u := learner.stop()
 	t.notef("that is the leader; the learner: CPU %.2f s, read %.0f MB, anon. %d MiB, file %.0f MB",
@@ -171,7 +172,7 @@ func (t *trial) awaitCount(ctx context.Context, done, failed string) error {
 		case samples[done] > 0:
 			return nil
 		}
-		if err := probe.Sleep(ctx, 250*time.Millisecond); err != nil {
+		if err := sleep.OrError(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}
 	}

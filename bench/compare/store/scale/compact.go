@@ -9,7 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/internal/sleep"
 )
 
 // baselineMax is how long the puts are measured without a compaction.
@@ -21,7 +22,7 @@ func (t *trial) compact(ctx context.Context) error {
 	if t.history == 0 {
 		return nil
 	}
-	if err := run(ctx, probe.Address(t.member), t.transactions(t.history)); err != nil {
+	if err := run(ctx, launch.Address(t.member), t.transactions(t.history)); err != nil {
 		return fmt.Errorf("overwrite keys: %w", err)
 	}
 	c, err := t.member.Connect()
@@ -34,7 +35,7 @@ func (t *trial) compact(ctx context.Context) error {
 		return err
 	}
 	err = t.measurePuts(ctx, c, "put", "no compaction", func(ctx context.Context) error {
-		return probe.Sleep(ctx, min(t.fillTime, baselineMax))
+		return sleep.OrError(ctx, min(t.fillTime, baselineMax))
 	})
 	if err != nil {
 		return err
@@ -61,7 +62,7 @@ func (t *trial) measurePuts(
 		latencies, err = putUntil(ctx, c, string(make([]byte, t.valueBytes)), finished)
 		failed <- err
 	}()
-	u, err := probe.Measure(ctx, t.member, work)
+	u, err := launch.Measure(ctx, t.member, work)
 	close(finished)
 	if err = cmp.Or(err, <-failed); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
 	"sluice/bench/load/lean"
 	"sluice/bench/process"
 	"sluice/stages/wire"
@@ -34,7 +34,7 @@ func padding() lean.Load {
 
 // PadLog fills a member's log, so that a new member must receive a snapshot.
 func PadLog(ctx context.Context, d *process.Daemon) error {
-	return run(ctx, probe.Address(d), padding())
+	return run(ctx, launch.Address(d), padding())
 }
 
 // writeRecords adds the records that the transactions would create to the database of a stopped member without

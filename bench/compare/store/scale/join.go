@@ -9,7 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
 	"sluice/bench/process"
 )
 
@@ -52,7 +52,7 @@ func (t *trial) replace(ctx context.Context) error {
 }
 
 func useAutoState(d *process.Daemon) {
-	d.Joining, d.Extra = false, slices.Concat(d.Extra, []string{probe.AutoState})
+	d.Joining, d.Extra = false, slices.Concat(d.Extra, []string{launch.AutoState})
 }
 
 // catchUp starts d, and measures until it serves the first member's revision, as a voter if that is set. The writes are
@@ -65,15 +65,15 @@ func (t *trial) catchUp(ctx context.Context, step string, d *process.Daemon, vot
 	if err := d.Spawn(); err != nil {
 		return err
 	}
-	var received probe.Usage
+	var received launch.Usage
 	sent, pause, err := t.measureWithWrites(ctx, func(ctx context.Context) (err error) {
-		received, err = probe.Measure(ctx, d, func(ctx context.Context) error {
-			if err := probe.AwaitRevision(ctx, d, revision, clientv3.WithSerializable()); err != nil || !voter {
+		received, err = launch.Measure(ctx, d, func(ctx context.Context) error {
+			if err := launch.AwaitRevision(ctx, d, revision, clientv3.WithSerializable()); err != nil || !voter {
 				return err
 			}
-			return probe.AwaitVoter(ctx, d)
+			return launch.AwaitVoter(ctx, d)
 		})
-		return probe.Explain(d, err)
+		return launch.Explain(d, err)
 	})
 	if err != nil {
 		return err

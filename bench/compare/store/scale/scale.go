@@ -14,7 +14,7 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
 	"sluice/bench/report/term"
 )
 
@@ -97,7 +97,7 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	if err := CheckDisk(dir, 5*o.databaseBytes()/2+512<<20); err != nil {
 		return err
 	}
-	servers, err := probe.Servers(h, o.sluiceFlags, o.alone)
+	servers, err := launch.Servers(h, o.sluiceFlags, o.alone)
 	if err != nil {
 		return err
 	}

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"sluice/bench/internal/probe"
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 	"sluice/stages/wire"
 )
 
@@ -77,7 +77,7 @@ func (s store) puts() *puts {
 
 // at returns the put at a position in the order of filling. It is valid until the next call.
 func (p *puts) at(position int) put {
-	n := probe.Scatter(position, p.keys)
+	n := loop.Scatter(position, p.keys)
 	p.key = fmt.Appendf(p.key[:0], prefix+"namespace-%06d/thing-%09d", n/100, n)
 	next := put{key: p.key, value: p.noise[:p.valueBytes/2+int(p.random.Uint64()%uint64(p.valueBytes+1))]}
 	if position < p.leases {

@@ -11,9 +11,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/launch"
-	"sluice/bench/internal/probe"
-	"sluice/bench/report/term"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -29,28 +29,28 @@ type trial struct {
 	direct  bool
 	orderly bool // after a direct fill, the server starts and stops once more
 	history int  // keys that are overwritten before the compaction
-	server  probe.Server
+	server  launch.Server
 	out     *term.Writer
 	skip    []string // names of steps
 	// aroundRestart, if set, is called before the restart, and its result when the member serves again.
 	aroundRestart func(*process.Daemon) (served func(), err error)
 
-	cluster  *members.Cluster
+	cluster  *launch.Cluster
 	member   *process.Daemon // the first one
 	fillTime time.Duration
-	usage    map[string]probe.Usage // by reported step
+	usage    map[string]launch.Usage // by reported step
 }
 
 func (t *trial) run(ctx context.Context, parent string) (err error) {
 	quota := fmt.Sprint("--quota-backend-bytes=", max(3*t.databaseBytes(), 2<<30))
 	flags := append([]string{quota}, t.server.Flags...)
-	t.cluster, err = members.New(members.Config{
+	t.cluster, err = launch.New(launch.Config{
 		Program: t.server.Program, Count: 1, Flags: flags, Parent: parent, Prefix: t.server.Name + "-",
 	})
 	if err != nil {
 		return err
 	}
-	t.member, t.usage = t.cluster.Members[0], map[string]probe.Usage{}
+	t.member, t.usage = t.cluster.Members[0], map[string]launch.Usage{}
 	defer func() { err = errors.Join(err, t.cluster.Stop()) }()
 	if !t.skips("replace") {
 		useAutoState(t.member)
@@ -66,7 +66,7 @@ func (t *trial) run(ctx context.Context, parent string) (err error) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, t.stepMax(step.name))
-		err := probe.Explain(t.member, step.run(ctx))
+		err := launch.Explain(t.member, step.run(ctx))
 		cancel()
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
@@ -92,7 +92,7 @@ func (t *trial) stepMax(step string) time.Duration {
 	return time.Minute + 2*t.fillTime
 }
 
-func (t *trial) report(step string, u probe.Usage, note string) {
+func (t *trial) report(step string, u launch.Usage, note string) {
 	t.usage[step] = u
 	t.out.Linef(rowFormat, t.server.Name, step, fmt.Sprintf("%.2f", u.Wall.Seconds()),
 		fmt.Sprintf("%.2f", u.CPU.Seconds()), fmt.Sprint(u.Resident>>20), fmt.Sprint(u.Anonymous>>20), note)
@@ -102,14 +102,14 @@ func (t *trial) fillMember(ctx context.Context) error {
 	if err := t.member.Spawn(); err != nil {
 		return err
 	}
-	if err := probe.AwaitRevision(ctx, t.member, 1); err != nil {
+	if err := launch.AwaitRevision(ctx, t.member, 1); err != nil {
 		return err
 	}
 	if t.direct {
 		return t.fillDirectly(ctx)
 	}
-	u, err := probe.Measure(ctx, t.member, func(ctx context.Context) error {
-		return run(ctx, probe.Address(t.member), t.grants(), t.transactions(t.keys))
+	u, err := launch.Measure(ctx, t.member, func(ctx context.Context) error {
+		return run(ctx, launch.Address(t.member), t.grants(), t.transactions(t.keys))
 	})
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (t *trial) fillMember(ctx context.Context) error {
 // fillDirectly grants the leases, stops the member and writes the keys into its database.
 func (t *trial) fillDirectly(ctx context.Context) error {
 	start := time.Now()
-	if err := run(ctx, probe.Address(t.member), t.grants(), padding()); err != nil {
+	if err := run(ctx, launch.Address(t.member), t.grants(), padding()); err != nil {
 		return err
 	}
 	if err := t.member.Stop(); err != nil {
@@ -150,7 +150,7 @@ func (t *trial) fillDirectly(ctx context.Context) error {
 	if err := t.member.Spawn(); err != nil {
 		return err
 	}
-	if err := probe.AwaitRevision(ctx, t.member, 1); err != nil {
+	if err := launch.AwaitRevision(ctx, t.member, 1); err != nil {
 		return err
 	}
 	return t.member.Stop()
@@ -166,16 +166,16 @@ func (t *trial) restart(ctx context.Context) (err error) {
 	if err := t.member.Spawn(); err != nil {
 		return err
 	}
-	u, err := probe.Measure(ctx, t.member, func(ctx context.Context) error {
-		return probe.AwaitRevision(ctx, t.member, 1)
+	u, err := launch.Measure(ctx, t.member, func(ctx context.Context) error {
+		return launch.AwaitRevision(ctx, t.member, 1)
 	})
 	if err != nil {
 		return err
 	}
 	served()
 	t.report("restart", u, "until the first linearizable read")
-	u, err = probe.Measure(ctx, t.member, func(ctx context.Context) error {
-		return probe.Sleep(ctx, min(t.fillTime, idleMax))
+	u, err = launch.Measure(ctx, t.member, func(ctx context.Context) error {
+		return sleep.OrError(ctx, min(t.fillTime, idleMax))
 	})
 	if err != nil {
 		return err
@@ -221,17 +221,17 @@ func (t *trial) defragment(ctx context.Context) error {
 // measureWithWrites measures the first member during work, and also returns the longest pause of a light writer.
 func (t *trial) measureWithWrites(
 	ctx context.Context, work func(context.Context) error,
-) (probe.Usage, time.Duration, error) {
+) (launch.Usage, time.Duration, error) {
 	c, err := t.member.Connect()
 	if err != nil {
-		return probe.Usage{}, 0, err
+		return launch.Usage{}, 0, err
 	}
 	defer func() { _ = c.Close() }() // the writer has returned
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	finished, pause := make(chan struct{}), make(chan time.Duration, 1)
 	go func() { pause <- longestPause(ctx, c, finished) }()
-	u, err := probe.Measure(ctx, t.member, work)
+	u, err := launch.Measure(ctx, t.member, work)
 	close(finished)
 	if err != nil {
 		cancel()

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"os"
 
-	"sluice/bench/internal/probe"
-	"sluice/bench/report/term"
+	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/bench/report/term"
 )
 
 // keysPerLease is the proportion in the scale command's defaults.
@@ -39,8 +39,8 @@ func (u Upkeep) Check() error {
 
 // Measure fills a member directly, in a temporary directory under parent, and prints each step to out.
 func (u Upkeep) Measure(
-	ctx context.Context, server probe.Server, parent string, out *term.Writer,
-) (restart, compaction probe.Usage, err error) {
+	ctx context.Context, server launch.Server, parent string, out *term.Writer,
+) (restart, compaction launch.Usage, err error) {
 	t := trial{
 		store:  store{keys: u.Keys, valueBytes: u.ValueBytes, leases: u.Keys / keysPerLease},
 		direct: true, history: u.Revisions, server: server, out: out, skip: []string{"defragment", "join", "replace"},

@@ -43,7 +43,6 @@ type Cell struct {
 	Name  string
 	Op    string // what one operation is
 	Gates []Gate
-	Floor bool // puts of one client: the command floor can stand in for a member
 	Long  bool // left out of the quick form
 	Alone bool // starts from fresh members of its own accord, and takes long: fewer pairs do
 	// Event says that a run is one event, such as the loss of a leader: there are as many runs as Trials of the

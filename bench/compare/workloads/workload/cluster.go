@@ -20,7 +20,7 @@ const settleTime = 6 * time.Second
 
 // beginCluster starts the members of a new cluster and fills it. Its leader is called until aim says otherwise.
 func (m *Member) beginCluster(ctx context.Context) error {
-	c, err := members.New(members.Config{
+	c, err := launch.New(launch.Config{
 		Program: m.program.Path, Count: m.size, Flags: m.program.Flags, Env: m.program.Env,
 		Parent: m.dir, Prefix: "cluster-", RTT: m.rtt,
 	})
@@ -112,8 +112,8 @@ func clusters(s Settings) Family {
 	spread.spread = true
 	return Family{ID: "W14", Title: "three members, costs summed", Groups: []Group{
 		{Members: clusterMembers, Fill: filled(keys, 256), Cells: []Cell{
-			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true).floor(),
-			putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true).floor(),
+			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true),
+			putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true),
 			stockPutTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu).at(true),
 			putTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu).at(true),
 			one.cell(s, "linearizable get", "get").at(true),

@@ -11,7 +11,7 @@ import (
 
 // securedClusters is W17: what kube-apiserver sends, to three members with mutual TLS on both ports.
 func securedClusters(s Settings) Family {
-	spec := load.Spec{Clients: 64, Ops: cmp.Or(s.Ops, s.Size(20_000)), Size: 1300, Keys: s.Size(10_000)}
+	spec := builtin.Spec{Clients: 64, Ops: cmp.Or(s.Ops, s.Size(20_000)), Size: 1300, Keys: s.Size(10_000)}
 	cell := Cell{
 		Name: "Kubernetes mix, 9x64, stock client, spread", Op: "request", Gates: []Gate{{Metric: CPU, Limit: 6}},
 		Run: func(ctx context.Context, m *Member) (Sample, error) { return kubernetesMix(ctx, m, spec) },
@@ -22,8 +22,8 @@ func securedClusters(s Settings) Family {
 }
 
 // kubernetesMix runs the kubernetes workload of sluice bench on keys of its own.
-func kubernetesMix(ctx context.Context, m *Member, spec load.Spec) (Sample, error) {
-	workloads, err := load.ParseWorkloads("kubernetes")
+func kubernetesMix(ctx context.Context, m *Member, spec builtin.Spec) (Sample, error) {
+	workloads, err := builtin.ParseWorkloads("kubernetes")
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func kubernetesMix(ctx context.Context, m *Member, spec load.Spec) (Sample, erro
 	}
 	defer closeAll(conns)
 	seed := uint64(time.Now().UnixNano())
-	session := load.Session{Conns: conns, Cluster: conns[0], Prefix: fmt.Sprintf("/%x/", seed), Timeout: time.Minute}
+	session := builtin.Session{Conns: conns, Cluster: conns[0], Prefix: fmt.Sprintf("/%x/", seed), Timeout: time.Minute}
 	job, err := session.Prepare(ctx, workloads[0], spec)
 	if err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ func Start(ctx context.Context, p Program, dir string, g Group) (*Member, error)
 		}
 		flags = append(append([]string{}, flags...), more...)
 	}
-	c, err := members.New(members.Config{Program: p.Path, Count: 1, Flags: flags, Env: p.Env, Dir: dir})
+	c, err := launch.New(launch.Config{Program: p.Path, Count: 1, Flags: flags, Env: p.Env, Dir: dir})
 	if err != nil {
 		return nil, err
 	}

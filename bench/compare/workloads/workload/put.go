@@ -41,15 +41,13 @@ func (t traffic) cell(s Settings, what, op string, gates ...Gate) Cell {
 
 func (c Cell) long() Cell { c.Long = true; return c }
 
-func (c Cell) floor() Cell { c.Floor = true; return c }
-
 // W1: one client, one call at a time.
 func putLatency(s Settings) Family {
 	keys := s.Size(keySpace)
 	gates := []Gate{{Metric: P50, Limit: 0.5, Goal: 0.3}, {Metric: CPU, Limit: 2.5, Goal: 5}}
 	return Family{ID: "W1", Title: "put latency", Groups: []Group{{Cells: []Cell{
-		stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", gates...).floor(),
-		putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", gates...).floor(),
+		stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", gates...),
+		putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", gates...),
 	}}}}
 }
 

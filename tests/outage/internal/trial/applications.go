@@ -11,8 +11,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"sluice/tests/outage/internal/verdict"
 	"sluice/bench/process"
+	"sluice/tests/outage/internal/verdict"
 )
 
 // sessionTTL is the TTL of an application's lease.

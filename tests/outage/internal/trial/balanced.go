@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
+	"sluice/bench/process"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/verdict"
-	"sluice/bench/process"
 )
 
 // staleAfter is how soon after its acknowledgement a write must be visible to a serializable read.

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/bench/launch"
-	"sluice/tests/outage/internal/schedule"
 	"sluice/bench/process"
+	"sluice/tests/outage/internal/schedule"
 )
 
 const (
@@ -55,7 +55,7 @@ func (t *trial) start(ctx context.Context) (err error) {
 		}
 		flags = append(flags, auth...)
 	}
-	t.cluster, err = members.New(members.Config{
+	t.cluster, err = launch.New(launch.Config{
 		Program: t.server.Program, Count: voters, Flags: flags, Links: t.needs.links, Dir: filepath.Join(t.dir, "members"),
 	})
 	if err != nil {
@@ -104,10 +104,11 @@ func (t *trial) launch(d *process.Daemon, learner bool) (err error) {
 		return err
 	}
 	if t.host.Volumes == nil {
-		if err := mount(m.volume()); err != nil {
+		unmount, err := t.host.Mount(m.volume())
+		if err != nil {
 			return err
 		}
-		t.cleanups = append(t.cleanups, func() error { return unmount(m.volume()) })
+		t.cleanups = append(t.cleanups, unmount)
 	}
 	if d.Output, err = os.Create(filepath.Join(t.logs, d.Name+".log")); err != nil {
 		return err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"sluice/bench/launch/machine"
 )
 
 const (
@@ -14,7 +16,7 @@ const (
 // exhaustVolume writes until m refuses calls or exits. After a sudden fill, Sluice either exits at once or serves a
 // light load from the space that it held back, so clients would never meet a member that runs but cannot serve.
 func (t *trial) exhaustVolume(ctx context.Context, m *member) error {
-	if err := fill(m.volume(), nearlyFullBytes); err != nil {
+	if err := machine.Fill(m.volume(), nearlyFullBytes); err != nil {
 		return err
 	}
 	value, exits := strings.Repeat("g", exhaustValueBytes), m.exits.Load()

@@ -9,8 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sluice/tests/outage/internal/schedule"
+	"sluice/bench/launch/machine"
 	"sluice/bench/process"
+	"sluice/tests/outage/internal/schedule"
 )
 
 const (
@@ -93,16 +94,16 @@ func (t *trial) inject(ctx context.Context, f *fault) error {
 		return both(func(m *member) error { m.delaySyncs(syncDelays[f.Fault]); return nil },
 			func(m *member) error { m.delaySyncs(-syncDelays[f.Fault]); return nil })
 	case schedule.NearlyFull:
-		return both(func(m *member) error { return fill(m.volume(), nearlyFullBytes) },
-			func(m *member) error { return unfill(m.volume()) })
+		return both(func(m *member) error { return machine.Fill(m.volume(), nearlyFullBytes) },
+			func(m *member) error { return machine.Unfill(m.volume()) })
 	case schedule.Full:
 		if t.scenario.HasApplications() {
 			return both(func(m *member) error { return t.exhaustVolume(ctx, m) },
-				func(m *member) error { return unfill(m.volume()) })
+				func(m *member) error { return machine.Unfill(m.volume()) })
 		}
 		defer t.growDatabase(ctx)
-		return both(func(m *member) error { return fill(m.volume(), 0) },
-			func(m *member) error { return unfill(m.volume()) })
+		return both(func(m *member) error { return machine.Fill(m.volume(), 0) },
+			func(m *member) error { return machine.Unfill(m.volume()) })
 	case schedule.LinkSlow, schedule.LinkOneWay, schedule.LinkCut:
 		t.disturbLinks(f)
 		return nil

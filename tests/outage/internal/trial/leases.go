@@ -11,10 +11,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
-	parallel "sluice/bench/internal/probe"
+	"sluice/bench/load/loop"
+	"sluice/bench/process"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/verdict"
-	"sluice/bench/process"
 )
 
 const (
@@ -66,7 +66,7 @@ func (t *trial) startLeases(ctx context.Context, count int, queried bool) (err e
 		}
 	}
 	queries := []*probe{t.newProbe("lease query", followers[0], false), t.newProbe("lease query", followers[1], false)}
-	return parallel.Parallel(ctx, 256, count, func(granting context.Context, i int) error {
+	return loop.Parallel(ctx, 256, count, func(granting context.Context, i int) error {
 		leases, id := pb.NewLeaseClient(clients[i%len(clients)].ActiveConnection()), int64(i+1)
 		grant := &pb.LeaseGrantRequest{ID: id, TTL: int64(crowdTTL.Seconds())}
 		if _, err := leases.LeaseGrant(granting, grant); err != nil {

@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/launch"
+	"sluice/bench/launch/machine"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/verdict"
 )
@@ -30,7 +31,7 @@ type Server struct {
 type Config struct {
 	Scenario schedule.Scenario
 	Server   Server
-	Host     Host
+	Host     machine.Host
 	Dir      string // parent of the temporary data directories
 	Logs     string // directory for the members' logs and the timeline
 	Patient  bool   // observe and wait twice as long
@@ -52,12 +53,12 @@ const (
 type trial struct {
 	scenario                  schedule.Scenario
 	server                    Server
-	host                      Host
+	host                      machine.Host
 	needs                     needs
 	dir, logs                 string
 	window, timeout, patience time.Duration
 
-	cluster  *members.Cluster
+	cluster  *launch.Cluster
 	members  []*member // the leader, two followers and perhaps a learner
 	probes   []*probe
 	revision atomic.Int64 // of the write that was acknowledged last
@@ -316,4 +317,15 @@ func (t *trial) describeMembers(o *verdict.Outcome, faults []*fault) {
 			o.Hit = append(o.Hit, names)
 		}
 	}
+}
+
+// Lacks returns why the scenario cannot run here, or nil.
+func Lacks(h machine.Host, s schedule.Scenario) error {
+	switch n := needsOf(s); {
+	case n.volumes && h.Volumes != nil:
+		return h.Volumes
+	case n.syncs:
+		return h.Syncs
+	}
+	return nil
 }

@@ -1,6 +1,6 @@
 // Package large compares Sluice with etcd under the loads of large clusters. Only the bench program has these
 // commands; the sluice program does not link them.
-package large
+package compare
 
 import (
 	"context"
@@ -11,12 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/report/chart"
 	"sluice/bench/command/flags"
-	"sluice/bench/load/fleet"
 	"sluice/bench/command/host"
-	"sluice/bench/internal/paired"
-	"sluice/bench/internal/probe"
+	"sluice/bench/launch"
+	"sluice/bench/load/fleet"
+	"sluice/bench/report/chart"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
@@ -38,10 +37,10 @@ func Compare(ctx context.Context, h host.Host, args []string) error {
 		return c.store(ctx, args[1:])
 	case "lifecycle":
 		return c.lifecycle(ctx, args[1:])
-	case "quota":
-		return c.quota(ctx, args[1:])
+	case "idle":
+		return c.idle(ctx, args[1:])
 	}
-	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, lifecycle, quota, store, tracing, "+
+	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, lifecycle, idle, store, tracing, "+
 		"or give only flags", args[0])
 }
 
@@ -100,8 +99,8 @@ func (c *comparison) parse(f *flags.Set, args []string) error {
 }
 
 // servers returns Sluice and, without --alone, etcd.
-func (c *comparison) servers() ([]probe.Server, error) {
-	servers, err := probe.Servers(c.Host, c.sluiceFlags, c.alone)
+func (c *comparison) servers() ([]launch.Server, error) {
+	servers, err := launch.Servers(c.Host, c.sluiceFlags, c.alone)
 	if err == nil && !c.alone {
 		servers[1].Flags = c.etcdFlags
 	}
@@ -109,14 +108,14 @@ func (c *comparison) servers() ([]probe.Server, error) {
 }
 
 // each measures the servers in pairs, and prints the ratios. After a run that failed, the others still take place.
-func (c *comparison) each(ctx context.Context, load string, measure func(probe.Server) (run, error)) error {
+func (c *comparison) each(ctx context.Context, load string, measure func(launch.Server) (run, error)) error {
 	servers, err := c.servers()
 	if err != nil {
 		return err
 	}
 	c.results = newResults(load)
 	c.out.Linef("%s", load)
-	for pair, order := range paired.Rounds(c.pairs, servers...) {
+	for pair, order := range stats.Rounds(c.pairs, servers...) {
 		for _, server := range order {
 			c.out.Linef("\n%s, run %d of %d", server.Name, pair+1, c.pairs)
 			r, runErr := measure(server)

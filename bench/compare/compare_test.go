@@ -1,4 +1,4 @@
-package large
+package compare
 
 import (
 	"io"
@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/load/fleet"
 	"sluice/bench/command/host"
+	"sluice/bench/load/fleet"
 	"sluice/bench/stats"
 	"sluice/tests/testkit/bubble"
 )
@@ -42,7 +42,7 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"store --skip join":           "requires --life",
 		"store --life --skip fill":    "choose from crash",
 		"store --life --orderly":      "cannot be combined",
-		"quota --rate 0":              "must be positive",
+		"idle --duration 0s":          "--duration must be",
 	} {
 		err := Compare(t.Context(), host.Host{Stdout: io.Discard, Stderr: io.Discard}, strings.Fields(args))
 		if err == nil || !strings.Contains(err.Error(), want) {

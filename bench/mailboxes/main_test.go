@@ -1,0 +1,26 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"sluice/bench/command/flags"
+)
+
+func TestInterruptedLoadPrintsTheSizesThatHaveRun(t *testing.T) {
+	var out strings.Builder
+	s := flags.Scenario[load]{Name: "puts", About: "a load", Load: load{sizes: []string{"a=1", "a=8"}}}
+	err := runLoad(&out, s, 3, func(size string) (result, error) {
+		if size == "a=8" {
+			return result{}, context.Canceled
+		}
+		return result{rate: map[string]float64{defaults: 100, "a=1": 50}[size]}, nil
+	})
+	got := strings.Join(strings.Fields(out.String()), " ")
+	if !errors.Is(err, context.Canceled) || !strings.HasPrefix(got, "puts: a load; unfinished, in round 1 of 3 ") ||
+		!strings.HasSuffix(got, "defaults 100/s - - - - 0 0 a=1 0.50 (0.50-0.50) - - - - 0 0") {
+		t.Errorf("error %v, output:\n%s", err, &out)
+	}
+}
