@@ -155,7 +155,7 @@ func (s *Server) bcrypt(ctx context.Context, fn func() error) error {
 		}
 		defer func() { trip.Hashed = tracing.Clock() }()
 	}
-	return s.hashing.Run(ctx, fn)
+	return s.hashing.run(ctx, fn)
 }
 
 const (

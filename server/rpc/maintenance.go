@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
+	"github.com/dustin/go-humanize"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
@@ -18,7 +20,6 @@ import (
 	"sluice/runtime/workers/leadership"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/serving"
-	"sluice/server/rpc/internal/snapshotlog"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -171,7 +172,9 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 	defer calltrace.Wait(ctx, "send").End(nil, int(size))
 	progress := s.watchStall(ctx)
 	defer progress.Stop()
-	logged := snapshotlog.Begin(s.logger, size, version)
+	total, readable := zap.Int64("total-bytes", size), zap.String("size", humanize.Bytes(uint64(size)))
+	stored, began := zap.String("storage-version", version), time.Now()
+	s.logger.Info("sending database snapshot to client", total, readable, stored)
 	sum := sha256.New()
 	blob := make([]byte, snapshotBlobBytes)
 	pace := s.cfg.Requests.Pace()
@@ -196,7 +199,13 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 		pace.GiveWay()
 	}
 	progress.Reset(s.cfg.ReadStall)
-	return logged.Finish(func() error { return ss.Send(&pb.SnapshotResponse{Blob: sum.Sum(nil), Version: version}) })
+	s.logger.Info("sending database sha256 checksum to client", total, zap.Int("checksum-size", sha256.Size))
+	if err := ss.Send(&pb.SnapshotResponse{Blob: sum.Sum(nil), Version: version}); err != nil {
+		return err
+	}
+	s.logger.Info("successfully sent database snapshot to client",
+		total, readable, zap.Duration("took", time.Since(began)), stored)
+	return nil
 }
 
 // MoveLeader hands leadership over. Only the leader does.

@@ -22,7 +22,6 @@ import (
 	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/concurrency"
-	"sluice/server/rpc/internal/hashing"
 	"sluice/server/rpc/internal/release"
 	"sluice/server/rpc/internal/watchsend"
 	"sluice/server/rpc/internal/writebudget"
@@ -47,7 +46,7 @@ type Server struct {
 	clients   clientVersions
 	loads     *clientconn.Tracker
 	state     *serving.State
-	hashing   *hashing.Queue
+	hashing   *hashQueue
 	releases  release.Gate
 	watches   *watchsend.Senders
 	transport *transport.Server
@@ -66,7 +65,7 @@ func New(cfg Config, m Member) *Server {
 		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(),
 		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now).WithCeiling(cfg.ReadCeilingBytes),
 		writes:  writebudget.New(cfg.ResponseBytesMax, cfg.ReadStall, cfg.RequestTimeout, m, cfg.Buffers),
-		hashing: hashing.NewQueue(max(1, runtime.GOMAXPROCS(0)/2)),
+		hashing: newHashQueue(max(1, runtime.GOMAXPROCS(0)/2)),
 		methods: make(map[string]*method),
 		loads:   clientconn.NewTracker(),
 	}
@@ -83,7 +82,7 @@ func New(cfg Config, m Member) *Server {
 	cfg.Metrics.AddTurns("write-responses", s.writes.Queue)
 	cfg.Metrics.AddGate(gates.ReadBudget, s.budget.GateStats)
 	cfg.Metrics.AddGate(gates.WriteResponses, s.writes.GateStats)
-	cfg.Metrics.AddGate(gates.PasswordSlots, s.hashing.Gate.Stats)
+	cfg.Metrics.AddGate(gates.PasswordSlots, s.hashing.gate.Stats)
 	s.clients.requests = cfg.Metrics.ClientRequests
 	s.state = serving.New(serving.Config{
 		Member: m, Ready: cfg.Ready, OthersServe: cfg.ServedElsewhere, ElectionTimeout: cfg.ElectionTimeout,

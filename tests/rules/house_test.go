@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"go/types"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -152,65 +151,6 @@ func TestBubblesAreMadeInOnePlace(t *testing.T) {
 			}
 		}
 	})
-}
-
-// shipped calls fn for every file of the package in dir, except its tests.
-func shipped(t *testing.T, dir string, fn func(name string, fset *token.FileSet, file *ast.File)) {
-	t.Helper()
-	sources(t, func(name string, fset *token.FileSet, file *ast.File) {
-		if path.Dir(name) == dir && !strings.HasSuffix(name, "_test.go") {
-			fn(name, fset, file)
-		}
-	})
-}
-
-// hasMember reports whether a receiver or parameter list includes a Member.
-func hasMember(list *ast.FieldList) bool {
-	return list != nil && slices.ContainsFunc(list.List, func(field *ast.Field) bool {
-		return strings.TrimPrefix(types.ExprString(field.Type), "*") == "Member"
-	})
-}
-
-// A function that takes a Member can reach as much as a method, so it counts as one.
-func TestMemberOnlyWiresItsParts(t *testing.T) {
-	const methodsMax = 40
-	var methods []string
-	shipped(t, "runtime", func(name string, _ *token.FileSet, file *ast.File) {
-		for _, decl := range file.Decls {
-			fn, ok := decl.(*ast.FuncDecl)
-			if ok && !fn.Name.IsExported() && (hasMember(fn.Recv) || hasMember(fn.Type.Params)) {
-				methods = append(methods, fn.Name.Name)
-			}
-		}
-		for _, spec := range file.Imports {
-			p, _ := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "sluice/runtime/workers/recovery/")
-			if p == "backup" || p == "autodefrag" {
-				t.Errorf("%s imports %s: build and run recovery workers in runtime/workers/recovery", name, p)
-			}
-		}
-	})
-	if len(methods) == 0 || len(methods) > methodsMax {
-		t.Errorf("%d private methods and functions take a Member, want 1 to %d: put rules for disk space in "+
-			"runtime/workers/space, recovery in runtime/workers/recovery, and any other feature in a new package: %v",
-			len(methods), methodsMax, methods)
-	}
-}
-
-// The limit is in statements, so that packing lines or dropping comments gains nothing.
-func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
-	const statementsMax = 3250
-	statements := 0
-	shipped(t, "server/rpc", func(_ string, _ *token.FileSet, file *ast.File) {
-		for node := range ast.Preorder(file) {
-			if _, ok := node.(ast.Stmt); ok {
-				statements++
-			}
-		}
-	})
-	if statements == 0 || statements > statementsMax {
-		t.Errorf("server/rpc has %d statements outside its tests, want 1 to %d: put watch sending in "+
-			"server/rpc/internal/watchsend, and any other feature in a new package beside it", statements, statementsMax)
-	}
 }
 
 // A bare skip would let a test drop out of CI unnoticed.

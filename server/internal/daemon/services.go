@@ -18,7 +18,6 @@ import (
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/internal/daemon/selfcheck"
-	"sluice/server/internal/daemon/writes"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/unserved"
@@ -91,7 +90,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	if d.memory.Limit.Hard > 0 { // large requests are mostly pending writes, or about to become so
 		services.IncomingBytesMax = d.member.PendingBytesMax
 		services.ReadCeilingBytes = d.memory.ResponseBytes
-		services.Writes = writes.Limit(d.memory.RunningWritesBytes)
+		services.Writes = writeLimit(d.memory.RunningWritesBytes)
 	}
 	d.others = d.newOthersProbe()
 	services.Ready, services.ServedElsewhere = d.member.Ready(), d.servedElsewhere

@@ -1,5 +1,4 @@
-// Package writes tells the transport which requests are writes, so that it can queue them under a memory limit.
-package writes
+package daemon
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -9,8 +8,8 @@ import (
 	"sluice/stages/propose"
 )
 
-// Limit returns the limit on running writes for the given size.
-func Limit(bytesMax int64) *h2.WriteLimit {
+// writeLimit tells the transport which requests are writes, so that it can queue them under a memory limit.
+func writeLimit(bytesMax int64) *h2.WriteLimit {
 	return &h2.WriteLimit{IsWrite: isWrite, BytesMax: bytesMax, Queued: propose.Queued}
 }
 

@@ -1,5 +1,4 @@
-// Package hashing limits concurrent password hashes, so that logins cannot take all processors.
-package hashing
+package rpc
 
 import (
 	"context"
@@ -13,27 +12,28 @@ import (
 	"sluice/server/internal/calltrace"
 )
 
-// Queue runs hashes in the order of their arrival. It is safe for concurrent use.
-type Queue struct {
+// hashQueue limits concurrent password hashes, so that logins cannot take all processors. It runs them in the order
+// of their arrival, and is safe for concurrent use.
+type hashQueue struct {
 	slots *semaphore.Weighted
 	took  atomic.Int64 // by the last successful hash, in nanoseconds
-	Gate  mailbox.Gate // calls that wait for a slot
+	gate  mailbox.Gate // calls that wait for a slot
 }
 
-// NewQueue returns a Queue that runs up to n hashes at once.
-func NewQueue(n int) *Queue { return &Queue{slots: semaphore.NewWeighted(int64(n))} }
+// newHashQueue returns a hashQueue that runs up to n hashes at once.
+func newHashQueue(n int) *hashQueue { return &hashQueue{slots: semaphore.NewWeighted(int64(n))} }
 
-// Run waits for a slot and calls hash.
+// run waits for a slot and calls hash.
 //
 // Under overload, the head of the queue is always about to time out, and hashing for it would admit nobody. A call that
 // has waited therefore gives way to those behind it, unless it has time for the hash and half as much again.
-func (q *Queue) Run(ctx context.Context, hash func() error) error {
+func (q *hashQueue) run(ctx context.Context, hash func() error) error {
 	contended := false
 	if !q.slots.TryAcquire(1) {
-		endWait := calltrace.TripOf(ctx).BeginWait(gates.PasswordSlots, &q.Gate)
+		endWait := calltrace.TripOf(ctx).BeginWait(gates.PasswordSlots, &q.gate)
 		err := q.slots.Acquire(ctx, 1)
 		endWait()
-		contended = q.Gate.Stats().Waiting > 0
+		contended = q.gate.Stats().Waiting > 0
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package hashing
+package rpc
 
 import (
 	"context"
@@ -13,11 +13,11 @@ import (
 
 const hashTime = 80 * time.Millisecond
 
-// login reports whether a hash and the rest of the request end within the timeout.
-func login(ctx context.Context, q *Queue, timeout time.Duration) bool {
+// loginWithin reports whether a hash and the rest of the request end within the timeout.
+func loginWithin(ctx context.Context, q *hashQueue, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := q.Run(ctx, func() error {
+	err := q.run(ctx, func() error {
 		time.Sleep(hashTime)
 		return nil
 	})
@@ -30,14 +30,14 @@ func TestBurstOfLoginsIsAdmittedAtTheRateOfHashing(t *testing.T) {
 		const clients = 300
 		ctx, cancel := context.WithTimeout(t.Context(), 2*clients*hashTime)
 		defer cancel()
-		q := NewQueue(1)
+		q := newHashQueue(1)
 		var admitted atomic.Int64
 		var all sync.WaitGroup
 		for seed := range uint64(clients) {
 			all.Go(func() {
 				for random := rand.New(rand.NewPCG(seed, 0)); ctx.Err() == nil; {
 					time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
-					if login(ctx, q, 2*time.Second) {
+					if loginWithin(ctx, q, 2*time.Second) {
 						admitted.Add(1)
 						return
 					}
@@ -53,9 +53,9 @@ func TestBurstOfLoginsIsAdmittedAtTheRateOfHashing(t *testing.T) {
 
 func TestShortDeadlineIsMetWithoutAQueue(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		q := NewQueue(1)
+		q := newHashQueue(1)
 		for range 2 {
-			if !login(t.Context(), q, hashTime*3/2) {
+			if !loginWithin(t.Context(), q, hashTime*3/2) {
 				t.Error("the login has failed")
 			}
 		}
@@ -64,11 +64,11 @@ func TestShortDeadlineIsMetWithoutAQueue(t *testing.T) {
 
 func TestFewLoginsThatAllFitTheirDeadlineSucceed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		q := NewQueue(1)
+		q := newHashQueue(1)
 		var all sync.WaitGroup
 		for range 3 {
 			all.Go(func() {
-				if !login(t.Context(), q, 3*hashTime+20*time.Millisecond) {
+				if !loginWithin(t.Context(), q, 3*hashTime+20*time.Millisecond) {
 					t.Error("a login has failed")
 				}
 			})
