@@ -71,12 +71,6 @@ func (q *queue) stats() Stats {
 	return s
 }
 
-func (q *queue) resetHighWater() {
-	q.mu.Lock()
-	q.meter.HighWater = q.n
-	q.mu.Unlock()
-}
-
 func (q *queue) observeGates(capacity, bytesMax, batchMax func(closed bool)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -52,7 +52,7 @@ type Stats struct {
 	BytesMax    int64
 	Depth       int                 // messages waiting now
 	Bytes       int64               // bytes waiting now
-	HighWater   int                 // largest depth seen since the last ResetHighWater
+	HighWater   int                 // largest depth seen
 	Enqueued    uint64              // messages accepted
 	Received    uint64              // messages handed to the receiver
 	Batches     uint64              // non-empty Receives
@@ -220,14 +220,10 @@ func (m *Mailbox[T]) Backlog() int { return m.queue.backlog() }
 // Stats reads the meters.
 func (m *Mailbox[T]) Stats() Stats { return m.queue.stats() }
 
-// ResetHighWater starts a new high-water reading at the present depth.
-func (m *Mailbox[T]) ResetHighWater() { m.queue.resetHighWater() }
-
 // Metered is a mailbox of any message type, as meters and settings see it.
 type Metered interface {
 	Stats() Stats
 	SetCapacity(n int)
 	SetBytesMax(n int64)
 	SetBatchMax(n int)
-	ResetHighWater()
 }

@@ -27,8 +27,7 @@ type Form uint8
 
 // An attribute of the form Words is a text, also an empty one. Of the form Truth it is a bool: Number is 1 or 0.
 const (
-	Plain Form = iota
-	Words
+	Words Form = iota + 1
 	Truth
 )
 

@@ -12,19 +12,12 @@ const (
 	DefaultName              = "default"
 	DefaultListenPeerURLs    = "http://localhost:2380"
 	DefaultListenClientURLs  = "http://localhost:2379"
-	DefaultQuotaBytes        = 2 << 30
 	quotaBytesMax            = 8 << 30 // above, a warning
 	requestBytesMaxSuggested = 10 << 20
-	DefaultBatchInterval     = 100 * time.Millisecond
-	DefaultBatchLimit        = 10_000
 	DefaultSnapshotCount     = 10_000
 	DefaultCatchUpEntries    = 5_000
-	DefaultCompactionBatch   = 1_000
-	DefaultCompactionSleep   = 10 * time.Millisecond
-	DefaultProgressInterval  = 10 * time.Minute
 	progressIntervalMin      = 100 * time.Millisecond
 	DefaultWarnUnary         = 300 * time.Millisecond
-	DefaultSnapshotKeep      = 5 * time.Minute
 	electionMillisMax        = 50_000
 	peerTimeoutMin           = 5 * time.Second
 )
@@ -205,17 +198,8 @@ type TLS struct {
 // Empty reports whether no server certificate is configured.
 func (t TLS) Empty() bool { return t.CertFile == "" && t.KeyFile == "" }
 
-// ElectionTicks is how many heartbeat intervals make an election timeout.
-func (c *Config) ElectionTicks() int { return int(c.Election / c.Heartbeat) }
-
 // RequestTimeout bounds a request that has no nearer deadline of its own, and each step of a shutdown.
 func (c *Config) RequestTimeout() time.Duration { return clientapi.RequestTimeout(c.Election) }
-
-// LeaseTTLMin is the smallest TTL that a lease is given, in seconds: one and a half election timeouts,
-// rounded up.
-func (c *Config) LeaseTTLMin() int64 {
-	return int64((3*c.Election/2 + time.Second - 1) / time.Second)
-}
 
 // IsNewCluster reports whether an empty data directory founds a cluster instead of joining one.
 func (c *Config) IsNewCluster() bool { return c.InitialClusterState == "new" }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice/runtime/settings"
 )
@@ -97,11 +98,11 @@ func TestEverySettingIsSpelledTheSameInEverySource(t *testing.T) {
 
 func TestExportedDefaultsMatchTheTable(t *testing.T) {
 	for name, want := range map[string]int64{
-		"quota-backend-bytes": DefaultQuotaBytes, "backend-batch-interval": int64(DefaultBatchInterval),
-		"backend-batch-limit": DefaultBatchLimit, "snapshot-count": DefaultSnapshotCount,
-		"snapshot-catchup-entries": DefaultCatchUpEntries, "compaction-batch-limit": DefaultCompactionBatch,
-		"compaction-sleep-interval": int64(DefaultCompactionSleep), "snapshot-keep": int64(DefaultSnapshotKeep),
-		"watch-progress-notify-interval": int64(DefaultProgressInterval),
+		"quota-backend-bytes": defaultQuotaBytes, "backend-batch-interval": int64(defaultBatchInterval),
+		"backend-batch-limit": defaultBatchLimit, "snapshot-count": DefaultSnapshotCount,
+		"snapshot-catchup-entries": DefaultCatchUpEntries, "compaction-batch-limit": defaultCompactionBatch,
+		"compaction-sleep-interval": int64(defaultCompactionSleep), "snapshot-keep": int64(defaultSnapshotKeep),
+		"watch-progress-notify-interval": int64(defaultProgressInterval),
 		"warning-unary-request-duration": int64(DefaultWarnUnary),
 	} {
 		if got := Default().Number(name); got != want {
@@ -231,3 +232,14 @@ func TestTuneOverridesTheFlagOfTheSameName(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// The defaults that the table must give where a flag is 0.
+const (
+	defaultQuotaBytes       = 2 << 30
+	defaultBatchInterval    = 100 * time.Millisecond
+	defaultBatchLimit       = 10_000
+	defaultCompactionBatch  = 1_000
+	defaultCompactionSleep  = 10 * time.Millisecond
+	defaultProgressInterval = 10 * time.Minute
+	defaultSnapshotKeep     = 5 * time.Minute
+)

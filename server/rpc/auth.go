@@ -28,7 +28,6 @@ type authServer struct {
 // headed is a response whose header this side fills in.
 type headed interface {
 	proto.Message
-	GetHeader() *pb.ResponseHeader
 }
 
 // authCall proposes r and returns its response with a header.

@@ -183,16 +183,6 @@ func (s *Stage) OldestView() time.Duration { return s.views.oldest(s.cfg.Clock.N
 // Size returns the backend's size as of its last commit, and how much of it is in use.
 func (s *Stage) Size() (total, inUse int64) { return s.cfg.Backend.Size() }
 
-// OverQuota says whether a request of this Cost would take the database to its quota: what the RPCs ask before
-// they propose.
-func (s *Stage) OverQuota(cost int64) bool {
-	if s.cfg.QuotaBytes <= 0 || cost == 0 {
-		return false
-	}
-	total, _ := s.Size()
-	return total+cost >= s.cfg.QuotaBytes
-}
-
 // Run is the stage. It ends with mailbox.ErrClosed, the orderly end, once the log mailbox is closed and empty
 // and everything applied is durable.
 func (s *Stage) Run(ctx context.Context) error {

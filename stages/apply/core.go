@@ -33,7 +33,6 @@ type store interface {
 	DeleteKeys(keys []string) mvcc.Result
 	Compact(rev int64) error
 	Revision() int64
-	CompactRevision() int64
 }
 
 // core turns committed entries into changes of the state and results. It has no clock, goroutine or disk: what

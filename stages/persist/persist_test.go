@@ -96,7 +96,7 @@ func start(t testing.TB, ctx context.Context, disk *fault.Disk, capacity int, no
 	var w *wal.WAL
 	var err error
 	if wal.Exists(disk, walDir) {
-		w, _, err = wal.Open(conf, wal.Snapshot{})
+		w, _, err = reopen(conf, wal.Snapshot{})
 	} else {
 		w, err = wal.Create(conf, wal.Metadata{NodeID: 1, ClusterID: 2})
 	}
@@ -433,7 +433,7 @@ func TestIncomingSnapshot(t *testing.T) {
 			if err != nil || len(snaps) != 2 || snaps[1].Index != 50 || len(snaps[1].ConfState.GetVoters()) != 1 {
 				t.Fatalf("valid snapshots %v, %v", snaps, err)
 			}
-			w, c, err := wal.Open(wal.Config{Disk: disk, Dir: walDir, SegmentBytes: 1 << 20}, snaps[1])
+			w, c, err := reopen(wal.Config{Disk: disk, Dir: walDir, SegmentBytes: 1 << 20}, snaps[1])
 			if err != nil || len(c.Entries) != 2 || c.Entries[0].GetIndex() != 51 || c.HardState.Commit != 52 {
 				t.Fatalf("opened: %d entries, %+v, %v", len(c.Entries), c.HardState, err)
 			}
@@ -473,7 +473,7 @@ func TestIncomingSnapshotTorn(t *testing.T) {
 			if len(snaps) > 0 {
 				at = snaps[len(snaps)-1]
 			}
-			w, _, err := wal.Open(wal.Config{Disk: disk, Dir: walDir, SegmentBytes: 4096}, at)
+			w, _, err := reopen(wal.Config{Disk: disk, Dir: walDir, SegmentBytes: 4096}, at)
 			if err != nil {
 				t.Fatalf("cut at %d, from %d: %v", cut, at.Index, err)
 			}
@@ -608,4 +608,18 @@ func TestReread(t *testing.T) {
 		}
 		r.stop(t)
 	})
+}
+
+// reopen opens the log as a restart does, and fails unless it continues from the snapshot at.
+func reopen(c wal.Config, at wal.Snapshot) (*wal.WAL, wal.Contents, error) {
+	r, err := wal.Recover(c, at)
+	if err != nil {
+		return nil, wal.Contents{}, err
+	}
+	if r.Snapshot.Index != at.Index || r.Snapshot.Term != at.Term {
+		r.Abandon()
+		return nil, wal.Contents{}, fmt.Errorf("the log continues from %+v, want %+v", r.Snapshot, at)
+	}
+	w, err := r.Resume()
+	return w, r.Contents, err
 }

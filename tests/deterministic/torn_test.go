@@ -23,9 +23,13 @@ func TestTornWriteLeavesOneUncommittedMembershipChange(t *testing.T) {
 	m.start()
 	m.crash()
 
-	log, _, _, err := wal.OpenNewest(
+	recovered, err := wal.Recover(
 		wal.Config{Disk: m.disk, Dir: m.disk.logDir, SegmentBytes: s.base.SegmentBytes}, wal.Snapshot{})
 	if err = errors.Join(s.err, err); err != nil {
+		t.Fatal(err)
+	}
+	log, err := recovered.Resume()
+	if err != nil {
 		t.Fatal(err)
 	}
 	first := log.LastIndex() + 1

@@ -74,7 +74,6 @@ func (d *Directory) snapshotMembers() map[uint64]members.Member {
 // replay applies the change in the entry at index to set. The log also holds the changes that the cluster rejected.
 func (d *Directory) replay(set map[uint64]members.Member, change *raftpb.ConfChange, index uint64) {
 	var subject struct {
-		ID        uint64
 		Name      string
 		PeerURLs  []string
 		IsPromote bool

@@ -14,7 +14,7 @@ import (
 
 // Snapshot is a Reader of the state at the moment of its Acquire: a read transaction of the file, the
 // sealed buffers that are not in it, and a prefix of the buffer that apply was filling. It is counted:
-// Acquire gives one hold, Retain adds one, Release gives one back; it may be read while held.
+// Acquire gives one hold, Release gives one back; it may be read while held.
 //
 // While the file is about to outgrow its mapping the writer gives out snapshots without a read transaction.
 // What the buffers hold is read as ever; a key that only the file has is waited for until the flush is done.
@@ -24,19 +24,6 @@ type Snapshot struct {
 	monitor *monitor
 	layers  []layer // newest first
 	room    [sealedMax + 1]layer
-}
-
-// Retain adds a hold, and reports false when there was none left: the snapshot is gone.
-func (s *Snapshot) Retain() bool {
-	for {
-		n := s.holds.Load()
-		if n <= 0 {
-			return false
-		}
-		if s.holds.CompareAndSwap(n, n+1) {
-			return true
-		}
-	}
 }
 
 // Release gives one hold back. What the snapshot returned must not be touched after the last one.

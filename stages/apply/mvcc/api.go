@@ -116,6 +116,3 @@ type Cursor struct {
 	from []byte // the smallest key not yet sent; nil at the start
 	sent int64  // keys sent so far
 }
-
-// Sent returns the number of keys that the chunks so far held.
-func (c *Cursor) Sent() int64 { return c.sent }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	prefixTemp   = "tmp" // of a copy that is still being received; CleanUp removes what a crash leaves
+	prefixTemp   = "tmp" // of a copy that is still being received; see RemoveTemporary
 	databaseMode = 0o600
 	copyBytes    = 1 << 20 // written at once
 )

@@ -150,7 +150,7 @@ func TestNewestName(t *testing.T) {
 		t.Errorf("an empty directory: %d.%d", at.Term, at.Index)
 	}
 	for _, name := range []string{
-		Name(2, 9), Name(3, 7), Name(4, 8) + suffixBroken, filepath.Base(d.DBPath(99)), "tmp" + Name(9, 9), "x.snap",
+		Name(2, 9), Name(3, 7), Name(4, 8) + ".broken", filepath.Base(d.DBPath(99)), "tmp" + Name(9, 9), "x.snap",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)

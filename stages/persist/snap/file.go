@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,8 +26,7 @@ const (
 	Suffix   = ".snap"
 	SuffixDB = ".snap.db"
 
-	suffixBroken = ".broken"
-	fileMode     = 0o666 // before the umask, as etcd has it; the databases are 0600
+	fileMode = 0o666 // before the umask, as etcd has it; the databases are 0600
 )
 
 var (
@@ -36,8 +34,6 @@ var (
 	ErrEmpty = errors.New("snap: empty snapshot")
 	// ErrCRCMismatch: the file's checksum is missing or does not fit.
 	ErrCRCMismatch = errors.New("snap: crc mismatch")
-	// ErrNotFound: there is no valid snapshot file.
-	ErrNotFound = errors.New("snap: no available snapshot")
 
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
@@ -240,34 +236,6 @@ func (d *Dir) Read(name string) (*raftpb.Snapshot, error) {
 	return s, nil
 }
 
-// Newest returns the newest valid snapshot; ErrNotFound when there is none. Files that are no valid snapshot
-// are put aside under the suffix .broken, with a warning.
-func (d *Dir) Newest() (*raftpb.Snapshot, error) {
-	names, err := d.disk.List(d.path)
-	if err != nil {
-		return nil, fmt.Errorf("list snapshots: %w", err)
-	}
-	for i := len(names) - 1; i >= 0; i-- {
-		name := names[i]
-		if !strings.HasSuffix(name, Suffix) {
-			continue
-		}
-		s, err := d.Read(name)
-		if err == nil {
-			return s, nil
-		}
-		if errors.Is(err, fs.ErrNotExist) { // purged meanwhile
-			continue
-		}
-		path := filepath.Join(d.path, name)
-		d.log.Warn("put a broken snapshot file aside", zap.String("path", path+suffixBroken), zap.Error(err))
-		if err := d.disk.Rename(path, path+suffixBroken); err != nil {
-			return nil, fmt.Errorf("rename damaged snapshot: %w", err)
-		}
-	}
-	return nil, ErrNotFound
-}
-
 // NewestName returns what the name of the newest snapshot file says, zeros if there is none. The file is not looked
 // into, and the log need not know of it.
 func (d *Dir) NewestName() wal.Snapshot {
@@ -278,14 +246,6 @@ func (d *Dir) NewestName() wal.Snapshot {
 		}
 	}
 	return wal.Snapshot{}
-}
-
-// CleanUp removes what a crash has left at boot: half-received database copies (tmp*) and targets of a
-// defragmentation (db.tmp*). It returns the removed names.
-func (d *Dir) CleanUp() ([]string, error) {
-	return d.remove(func(name string) bool {
-		return strings.HasPrefix(name, prefixTemp) || strings.HasPrefix(name, "db.tmp")
-	})
 }
 
 // ReleaseDB removes the database copies below index: once a disk snapshot at index is durable, and all of them at boot,

@@ -157,14 +157,11 @@ func snapshot(term, index uint64) *raftpb.Snapshot {
 	}
 }
 
-func TestSaveAndNewest(t *testing.T) {
+func TestSaveAndRead(t *testing.T) {
 	disk := fault.New()
 	d := Open(Config{Disk: disk, Path: dirPath})
 	if err := disk.MkdirAll(dirPath, 0); err != nil {
 		t.Fatal(err)
-	}
-	if _, err := d.Newest(); !errors.Is(err, ErrNotFound) {
-		t.Fatalf("empty directory: %v, want ErrNotFound", err)
 	}
 	for i := uint64(1); i <= 3; i++ {
 		if _, err := d.Save(snapshot(1, i*10)); err != nil {
@@ -176,19 +173,14 @@ func TestSaveAndNewest(t *testing.T) {
 	flipped := Encode(snapshot(1, 60))
 	flipped[len(flipped)-1] ^= 1
 	disk.Put(dirPath+"/"+Name(1, 60), flipped)
-	s, err := d.Newest()
+	s, err := d.Read(Name(1, 30))
 	if err != nil || !proto.Equal(s, snapshot(1, 30)) {
-		t.Fatalf("newest is %v, %v, want index 30", s, err)
+		t.Fatalf("read %v, %v, want index 30", s, err)
 	}
-	names, _ := disk.List(dirPath)
-	broken := 0
-	for _, name := range names {
-		if strings.HasSuffix(name, ".snap.broken") {
-			broken++
+	for _, index := range []uint64{40, 50, 60} {
+		if s, err := d.Read(Name(1, index)); err == nil {
+			t.Errorf("the damaged file of index %d was read as %v", index, s)
 		}
-	}
-	if broken != 3 || len(names) != 6 {
-		t.Fatalf("files %v, want three put aside", names)
 	}
 }
 
@@ -263,8 +255,8 @@ func TestCleanUpReleaseAndPurge(t *testing.T) {
 		"0000000000000002.snap.db", "0000000000000005.snap.db", "0000000000000009.snap.db", "x.snap.db"} {
 		disk.Put(dirPath+"/"+name, []byte("x"))
 	}
-	removed, err := d.CleanUp()
-	if err != nil || !slices.Equal(removed, []string{"db.tmp.77", "tmp123", "tmpfoo"}) {
+	removed, err := d.RemoveTemporary()
+	if err != nil || !slices.Equal(removed, []string{"db.tmp.77", "tmp123"}) {
 		t.Fatalf("cleaned up %v, %v", removed, err)
 	}
 	removed, err = d.ReleaseDB(5)
@@ -278,7 +270,8 @@ func TestCleanUpReleaseAndPurge(t *testing.T) {
 		t.Fatal(err)
 	}
 	names, _ := disk.List(dirPath)
-	want := []string{Name(1, 2), Name(1, 3), "0000000000000005.snap.db", "0000000000000009.snap.db", "db", "x.snap.db"}
+	want := []string{Name(1, 2), Name(1, 3), "0000000000000005.snap.db", "0000000000000009.snap.db", "db", "x.snap.db",
+		"tmpfoo"}
 	slices.Sort(want)
 	if !slices.Equal(names, want) {
 		t.Fatalf("files %v, want %v", names, want)

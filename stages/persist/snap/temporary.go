@@ -12,7 +12,7 @@ const BallastName = prefixTemp + ".ballast"
 // temporaryName matches the files that Sluice and etcd write while they receive, create or defragment a database.
 var temporaryName = regexp.MustCompile(`^(tmp[0-9]+|tmp[0-9a-f]{16}-[0-9]+|db\.tmp(\.[0-9]+)?)$`)
 
-// RemoveTemporary removes the temporary files that a crash has left, and returns their names. Unlike CleanUp, it keeps
+// RemoveTemporary removes the temporary files that a crash has left, and returns their names. It keeps
 // other files whose names merely start like theirs.
 func (d *Dir) RemoveTemporary() ([]string, error) {
 	return d.remove(func(name string) bool { return name == BallastName || temporaryName.MatchString(name) })

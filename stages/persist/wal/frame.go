@@ -188,7 +188,7 @@ func (e *CRCError) Is(target error) bool { return target == ErrCRCMismatch }
 // ErrCRCMismatch is matched by every CRCError.
 var ErrCRCMismatch = errors.New("walpb: crc mismatch")
 
-// tornError is a frame that a crash may have left half written: an unexpected end that Open may repair.
+// tornError is a frame that a crash may have left half written: an unexpected end that Resume may repair.
 type tornError struct {
 	reason string
 	file   string

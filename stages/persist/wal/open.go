@@ -9,40 +9,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// Repair says what Open cut off the last segment.
+// Repair says what Resume cut off the last segment.
 type Repair struct {
 	Path   string // the segment
 	Broken string // a full copy of it, from before
 	Offset int64  // where it was cut
 	Size   int64  // its size before
 	Cause  error  // why reading ended there
-}
-
-// Open opens the log in c.Dir for writing and returns what it says behind the snapshot at, whose ConfState
-// does not matter. A torn end is repaired once, and Contents says so, for the caller to log. Errors are damage
-// or a lock held by somebody else, and name the file; nothing was changed then, except for a repair.
-//
-// Rule: contract/disk-and-peer.md 2.7 and 2.8.
-func Open(c Config, at Snapshot) (*WAL, Contents, error) {
-	r, err := recoverAt(c.filled(), at)
-	if err == nil {
-		r, err = r.checked()
-	}
-	if err != nil {
-		return nil, Contents{}, err
-	}
-	w, err := r.Resume()
-	return w, r.Contents, err
-}
-
-// OpenNewest is Recover followed by Resume, for a caller that has no database to check the log against.
-func OpenNewest(c Config, hint Snapshot) (*WAL, Contents, Snapshot, error) {
-	r, err := Recover(c, hint)
-	if err != nil {
-		return nil, Contents{}, Snapshot{}, err
-	}
-	w, err := r.Resume()
-	return w, r.Contents, r.Snapshot, err
 }
 
 // begin moves what was read behind hint to behind the newest snapshot that the log vouches for. It reports false

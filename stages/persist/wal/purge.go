@@ -23,18 +23,8 @@ func (w *WAL) Purge(keep uint) error {
 	return err
 }
 
-// PurgeSlowly is like Purge, but frees each segment in steps, so that the log's syncs do not wait. Between two steps it
-// calls pause with the most segments that are left to remove, and stops if that returns false.
-func (w *WAL) PurgeSlowly(keep uint, pause func(left int) bool) error {
-	return w.PurgeInSteps(keep, func(left int) int64 {
-		if !pause(left) {
-			return 0
-		}
-		return reclaim.StepBytes
-	})
-}
-
-// PurgeInSteps is like PurgeSlowly, but permit returns the bytes of the next step, or 0 to stop.
+// PurgeInSteps is like Purge, but frees each segment in steps, so that the log's syncs do not wait. permit gets the
+// most segments that are left to remove, and returns the bytes of the next step, or 0 to stop.
 func (w *WAL) PurgeInSteps(keep uint, permit func(left int) (bytes int64)) error {
 	_, err := purge(w.disk, w.dir, suffixSegment, keep, true, w.log, permit)
 	return err

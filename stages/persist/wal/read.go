@@ -19,8 +19,8 @@ type Contents struct {
 	Metadata  Metadata
 	HardState HardState
 	Entries   []*raftpb.Entry // first index is the snapshot's + 1, without gaps; may reach beyond Commit
-	Repaired  *Repair         // what Open had to cut off; nil when the log ended cleanly
-	Wiped     int64           // bytes behind the clean end up to the last non-zero one, which Open has zeroed
+	Repaired  *Repair         // what Resume had to cut off; nil when the log ended cleanly
+	Wiped     int64           // bytes behind the clean end up to the last non-zero one, which Resume has zeroed
 
 	metadata  []byte     // as written
 	snapshots []Snapshot // all records that no entry has superseded, in file order

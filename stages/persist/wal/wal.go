@@ -70,7 +70,7 @@ func (c Config) filled() Config {
 // Append* encode into the buffer, Flush moves the buffer to the disk. The first error is final: what the
 // disk holds is then unknown until the log is opened again, so every later call returns the same error.
 type WAL struct {
-	// Fixed at Create or Open.
+	// Fixed at Create or Resume.
 	disk         FS
 	dir          string
 	log          *zap.Logger
@@ -297,9 +297,6 @@ func (w *WAL) Release(index uint64) {
 	w.publish() // before Purge can remove them, or CheckFiles would report them missing
 	closeSegments(released)
 }
-
-// Segments returns how many segments are locked, the one being written included.
-func (w *WAL) Segments() int { return len(w.segs) }
 
 // Closed is closed once the log is: the sign for workers beside it. Any goroutine may wait for it.
 func (w *WAL) Closed() <-chan struct{} { return w.prep.done }

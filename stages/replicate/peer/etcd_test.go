@@ -103,7 +103,7 @@ func newStand(t *testing.T, id, cluster uint64, l net.Listener, others ...peer.M
 	server := &http.Server{Handler: mux}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { _ = server.Serve(peer.Listener(l)) })
+	running.Go(func() { _ = server.Serve(peer.ListenerWithTimeouts(l, 0, 0)) })
 	running.Go(func() { _ = s.Stage.Run(ctx) })
 	running.Go(func() { _ = s.Transport.Run(ctx) })
 	running.Go(func() {

@@ -7,16 +7,13 @@ import (
 	"time"
 )
 
-// Listener limits every read and write on the connections that l accepts to 5 s, as etcd's peer listener does:
-// an idle connection is closed then, and a member that stopped in the middle of a request does not hold it.
+// ListenerWithTimeouts limits every read and write on the connections that l accepts; 0 selects 5 s, as on etcd's peer
+// listener. An idle connection is closed then, and a member that stopped in the middle of a request does not hold it.
 //
 // A read of a single byte is left alone. It is how net/http notices, while a handler works, that the client has
 // left: a handler that takes longer than the limit is not cancelled.
 //
 // Rule: contract/disk-and-peer.md section 11.1.
-func Listener(l net.Listener) net.Listener { return ListenerWithTimeouts(l, 0, 0) }
-
-// ListenerWithTimeouts is Listener with the given limits for each read and write. 0 selects the default.
 func ListenerWithTimeouts(l net.Listener, read, write time.Duration) net.Listener {
 	return &limitedListener{Listener: l, readTimeout: cmp.Or(read, opTimeout), writeTimeout: cmp.Or(write, opTimeout)}
 }

@@ -157,7 +157,7 @@ func newNode(t *testing.T, id uint64, opts ...option) *node {
 		n.server.Listener = tls.NewListener(n.server.Listener, n.server.TLS)
 		n.server.TLS = nil
 	}
-	n.server.Listener = Listener(n.server.Listener)
+	n.server.Listener = ListenerWithTimeouts(n.server.Listener, 0, 0)
 	n.server.Start()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -347,13 +347,6 @@ func (t *Transport) SetMembership(ms Membership) {
 	t.publish(next)
 }
 
-// AddRemote makes m somebody who may be sent to: a member that this one has not applied yet.
-func (t *Transport) AddRemote(m Member) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.addRemote(m, 0)
-}
-
 // addRemote returns without effect when there are limit remotes already; 0 is no limit.
 func (t *Transport) addRemote(m Member, limit int) {
 	old := t.known.Load()

@@ -34,7 +34,6 @@ type Net struct {
 	nodes  map[uint64]*Node
 	cut    map[[2]uint64]bool // from, to
 	dead   map[uint64]bool    // crashed, and its address refuses connections
-	sent   map[[2]uint64]int64
 }
 
 // New makes a network without faults. queueMax is how many messages wait on one way at most; 0 is 4096.
@@ -44,7 +43,7 @@ func New(seed uint64, queueMax int) *Net {
 	}
 	return &Net{
 		queueMax: queueMax, random: rand.New(rand.NewPCG(seed, seed)), nodes: map[uint64]*Node{},
-		cut: map[[2]uint64]bool{}, dead: map[uint64]bool{}, sent: map[[2]uint64]int64{},
+		cut: map[[2]uint64]bool{}, dead: map[uint64]bool{},
 	}
 }
 
@@ -94,13 +93,6 @@ func (n *Net) Crash(id uint64) {
 			l.put(item{gone: id, due: time.Now()})
 		}
 	}
-}
-
-// Messages returns how many messages were sent from one member to the other.
-func (n *Net) Messages(from, to uint64) int64 {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.sent[[2]uint64{from, to}]
 }
 
 // Node is one member's end of the network.
@@ -263,7 +255,6 @@ func (n *Node) Send(to uint64, msgs []*raftpb.Message) (refused []*raftpb.Messag
 		if l.full(net.queueMax) {
 			return msgs[i:]
 		}
-		net.sent[[2]uint64{n.id, to}]++
 		if net.cut[[2]uint64{n.id, to}] || net.random.Float64() < net.faults.Loss {
 			if m.GetType() == raftpb.MsgSnap {
 				n.report(item{snapshot: peer.SnapshotFailed, to: to}, transferFails)
