@@ -4,7 +4,8 @@
 //
 // open.go has the steps of a start. member.go builds the stages, components.go the workers around them, and
 // admission.go the chain that admits a write. wiring.go lists every goroutine and its outgoing edges; both Start and
-// Edges read that table. internal/datadir lists the files that a member adds to etcd's. The logic lives in internal packages:
+// Edges read that table. internal/datadir lists the files that a member adds to etcd's. The logic lives in
+// the packages below. start has whatever precedes serving:
 //
 //   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
 //   - join: founding, joining or waiting under --initial-cluster-state=auto.
@@ -12,6 +13,9 @@
 //   - notice and retired: what a start tells the operator, and the mark of an outdated directory.
 //   - lineage: telling apart two clusters with the same IDs.
 //   - compat: recognizing the data and peers of an etcd that is too old.
+//
+// workers has whatever runs beside the stages:
+//
 //   - quota: the prefix quotas.
 //   - leadership: transfers, failover and the exit of a removed member.
 //   - snapshots: snapshots for lagging followers.
@@ -19,9 +23,10 @@
 //   - leases: forwarding to the leader, and revocation.
 //   - system: alarms and member attributes.
 //   - space: every decision about disk space.
-//   - recovery: builds and runs announce, fence and the packages below it, such as scrub, repair, backup and archive.
-//   - restore and doctor: creating and examining the files of a stopped member.
-//   - worker and remote: the workers' shared environment, and calls to several peers.
+//   - announce, fence, scrub, repair, backup, archive and others, which package workers itself builds and runs.
+//   - worker: their shared environment. runtime/peercall calls several peers at once.
+//
+// offline creates and examines the files of a stopped member.
 //
 // # What the table leaves out
 //

@@ -133,6 +133,13 @@ func (m *Member) Defragment(ctx context.Context) error {
 // ActiveSince is when the connection to a member came up: for this member its start, zero for others.
 func (m *Member) ActiveSince(id uint64) time.Time { return m.net.ActiveSince(id) }
 
+// HasConnectedLeader reports whether this member leads or is connected to its leader. Leader alone does not tell: a
+// learner does not campaign, so it remembers a leader that is gone.
+func (m *Member) HasConnectedLeader() bool {
+	leader := m.Leader()
+	return leader != 0 && !m.ActiveSince(leader).IsZero()
+}
+
 // WarningDuration is how long an entry may take to apply without being logged.
 func (m *Member) WarningDuration() time.Duration { return m.apply.WarningDuration() }
 

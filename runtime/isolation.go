@@ -31,9 +31,8 @@ func (m *Member) watchIsolation(ctx context.Context) error {
 			return nil
 		default:
 		}
-		// A learner does not campaign, so it remembers a leader that is gone. A member without space may be unable to
-		// take entries from its leader.
-		if leader := m.Leader(); leader != 0 && !m.net.ActiveSince(leader).IsZero() && m.LowSpace() == nil {
+		// A member without space may be unable to take entries from its leader.
+		if m.HasConnectedLeader() && m.LowSpace() == nil {
 			led = time.Now()
 		}
 		if time.Since(led) >= isolationElections*m.cfg.Election && m.replayed() {

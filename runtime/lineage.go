@@ -12,7 +12,7 @@ func (n *network) openLineage() (*lineage.Keeper, error) {
 		Place:   lineage.Place{SnapDir: m.cfg.snapDir(), MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID},
 		DataDir: m.cfg.DataDir, Created: !m.boot.Existing, Unused: m.boot.HardState.Term <= 1,
 		Members: n.Members, Revision: m.apply.Revision,
-		HasLeader: func() bool { return m.Leader() != 0 && !n.ActiveSince(m.Leader()).IsZero() },
+		HasLeader: m.HasConnectedLeader,
 		Barrier:   func(ctx context.Context) error { return m.Barrier(ctx, nil) },
 		Call: func(ctx context.Context, member uint64) (err error) {
 			if n.RunsSluice(member) {

@@ -193,11 +193,16 @@ func (c *compactCodec) float(v *float64) {
 }
 
 func (c *compactCodec) int(v *int64) {
-	zigzag := uint64(*v<<1 ^ *v>>63)
-	c.uint(&zigzag)
-	if c.decoding {
-		*v = int64(zigzag>>1) ^ -int64(zigzag&1)
+	if !c.decoding {
+		c.data = binary.AppendVarint(c.data, *v)
+		return
 	}
+	value, n := binary.Varint(c.data)
+	if n <= 0 {
+		c.fail()
+		return
+	}
+	*v, c.data = value, c.data[n:]
 }
 
 func (c *compactCodec) uint(v *uint64) {

@@ -102,3 +102,15 @@ func Remove(dir, name string) error {
 	}
 	return durable.SyncDir(dir)
 }
+
+// Same reports whether two paths name one directory, which need not exist.
+func Same(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	if errA == nil && errB == nil {
+		return os.SameFile(infoA, infoB)
+	}
+	a, errA = filepath.Abs(a)
+	b, errB = filepath.Abs(b)
+	return errA == nil && errB == nil && a == b
+}

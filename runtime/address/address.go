@@ -2,8 +2,6 @@
 //
 // Use the results only for comparison. Member and cluster IDs are hashes of URLs as written, and applying a membership
 // change must compare URLs as written, because etcd members of the same cluster do.
-//
-// It is not internal only because both runtime and server import it.
 package address
 
 import (
@@ -67,3 +65,6 @@ func URLs(texts []string) []string {
 
 // SameURL reports whether two URLs are spellings of one address.
 func SameURL(a, b string) bool { return a == b || URL(a) == URL(b) }
+
+// IsLoopback reports whether host is "localhost" or a loopback IP address.
+func IsLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }

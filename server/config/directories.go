@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"sluice/internal/datadir"
 	"sluice/stages/persist/wal"
 )
 
@@ -35,7 +36,7 @@ func (c *Config) checkIgnoredDirs() error {
 		if d.setting == "wal-dir" {
 			used = cmp.Or(c.WALDir, filepath.Join(c.DataDir, "member", "wal"))
 		}
-		if sameDir(d.path, used) || d.source == EnvName(d.setting) && !d.holdsData() {
+		if datadir.Same(d.path, used) || d.source == EnvName(d.setting) && !d.holdsData() {
 			continue
 		}
 		problems = append(problems, fmt.Errorf("a member without data does not start in %s while %s=%s is ignored: %s, "+
@@ -50,16 +51,4 @@ func (d ignoredDir) holdsData() bool {
 	}
 	_, err := os.Stat(filepath.Join(d.path, "member", "snap", "db"))
 	return err == nil || wal.Exists(wal.Disk{}, filepath.Join(d.path, "member", "wal"))
-}
-
-// sameDir reports whether two paths name one directory, which need not exist.
-func sameDir(a, b string) bool {
-	infoA, errA := os.Stat(a)
-	infoB, errB := os.Stat(b)
-	if errA == nil && errB == nil {
-		return os.SameFile(infoA, infoB)
-	}
-	a, errA = filepath.Abs(a)
-	b, errB = filepath.Abs(b)
-	return errA == nil && errB == nil && a == b
 }

@@ -157,9 +157,8 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 		return err
 	}
 	// A backup must have every acknowledged write. Without a leader, it saves what a survivor has left.
-	led := func() bool { return !s.m.ActiveSince(s.m.Leader()).IsZero() } // a learner remembers a leader that is gone
-	if led() {
-		if err := s.m.Barrier(ctx, nil); err != nil && led() {
+	if s.m.HasConnectedLeader() {
+		if err := s.m.Barrier(ctx, nil); err != nil && s.m.HasConnectedLeader() {
 			return err
 		}
 	}

@@ -94,6 +94,8 @@ type Member interface {
 	// ActiveSince is when the connection to the member id came up, zero if it is not connected. For the
 	// member itself it is the start.
 	ActiveSince(id uint64) time.Time
+	// HasConnectedLeader reports whether this member leads or is connected to its leader.
+	HasConnectedLeader() bool
 
 	// Done is closed when the member begins to stop.
 	Done() <-chan struct{}

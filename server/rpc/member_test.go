@@ -374,6 +374,8 @@ func (m *testMember) ActiveSince(id uint64) time.Time {
 	return time.Time{}
 }
 
+func (m *testMember) HasConnectedLeader() bool { return !m.ActiveSince(m.Leader()).IsZero() }
+
 // testOut connects apply to the member.
 type testOut struct{ m *testMember }
 

@@ -2,14 +2,11 @@ package chaos
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/runtime/offline/dbcheck"
-	"sluice/stages/persist/wal"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/wait"
 )
@@ -74,10 +71,7 @@ func crashAheadOfCommit(t *testing.T, c *process.Cluster, m, other *process.Daem
 // aheadOfCommit reports whether the database of a dead member has applied more than its WAL marks as committed.
 func aheadOfCommit(t *testing.T, m *process.Daemon) bool {
 	t.Helper()
-	db, err := dbcheck.Check(t.Context(), filepath.Join(m.Dir, "member", "snap", "db"), dbcheck.Options{})
-	testkit.Check(t, err)
-	log, err := dbcheck.CheckLog(walDir(m), wal.Snapshot{})
-	testkit.Check(t, err)
+	db, log := readDirectory(t, m)
 	return db.Index > log.HardState.Commit
 }
 

@@ -184,13 +184,20 @@ func (c *stallingCluster) cutPower(members []*process.Daemon) {
 	}
 }
 
-// checkDirectory fails the test unless the WAL of a dead member covers its database. It returns the WAL's last index.
-func checkDirectory(t *testing.T, m *process.Daemon) uint64 {
+// readDirectory reads the database and the WAL of a dead member.
+func readDirectory(t *testing.T, m *process.Daemon) (dbcheck.Facts, dbcheck.Log) {
 	t.Helper()
 	db, err := dbcheck.Check(t.Context(), filepath.Join(m.Dir, "member", "snap", "db"), dbcheck.Options{})
 	testkit.Check(t, err)
 	log, err := dbcheck.CheckLog(walDir(m), wal.Snapshot{})
 	testkit.Check(t, err)
+	return db, log
+}
+
+// checkDirectory fails the test unless the WAL of a dead member covers its database. It returns the WAL's last index.
+func checkDirectory(t *testing.T, m *process.Daemon) uint64 {
+	t.Helper()
+	db, log := readDirectory(t, m)
 	if log.State != dbcheck.LogSound {
 		t.Fatalf("the WAL of %s is %v: %v", m.Name, log.State, log.Cause)
 	}

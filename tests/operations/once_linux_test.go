@@ -69,15 +69,7 @@ func (w *uniqueWrites) put(client *clientv3.Client, key, value string) {
 	w.done.Add(1)
 }
 
-func (w *uniqueWrites) awaitProgress() {
-	want := w.done.Load() + 50
-	eventually(w.t, func(context.Context) error {
-		if w.done.Load() < want {
-			return errors.New("the puts make no progress")
-		}
-		return nil
-	})
-}
+func (w *uniqueWrites) awaitProgress() { awaitWrites(w.t, &w.done, 50) }
 
 // verify ends the writes, and requires that each took effect at most once, and exactly once if it was acknowledged.
 func (w *uniqueWrites) verify(c *process.Cluster) {

@@ -140,9 +140,15 @@ func startSteadyWrites(t *testing.T, members ...*process.Daemon) *steadyWrites {
 
 func (w *steadyWrites) awaitProgress() {
 	w.t.Helper()
-	want := w.count.Load() + 10
-	eventually(w.t, func(context.Context) error {
-		if w.count.Load() < want {
+	awaitWrites(w.t, &w.count, 10)
+}
+
+// awaitWrites waits until count has risen by n.
+func awaitWrites(t *testing.T, count *atomic.Int64, n int64) {
+	t.Helper()
+	want := count.Load() + n
+	eventually(t, func(context.Context) error {
+		if count.Load() < want {
 			return errors.New("writes make no progress")
 		}
 		return nil

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/datadir"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
@@ -21,7 +22,7 @@ import (
 // --wal-dir leaves such a log, and replaying the other log would undo the restore.
 func (c *Config) checkLogLocation() error {
 	standard := filepath.Join(c.MemberDir, "wal")
-	if sameDirectory(standard, c.WAL.Dir) || !wal.Exists(c.disk(), standard) {
+	if datadir.Same(standard, c.WAL.Dir) || !wal.Exists(c.disk(), standard) {
 		return nil
 	}
 	if wal.Exists(c.disk(), c.WAL.Dir) {
@@ -31,15 +32,6 @@ func (c *Config) checkLogLocation() error {
 	}
 	return fmt.Errorf("there is no log in %s (--wal-dir), but there is one in %s: move it, or start without --wal-dir",
 		c.WAL.Dir, standard)
-}
-
-func sameDirectory(a, b string) bool {
-	if filepath.Clean(a) == filepath.Clean(b) {
-		return true
-	}
-	infoA, errA := os.Stat(a)
-	infoB, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 // checkHistory verifies that the log continues the database. It modifies neither.

@@ -2,7 +2,6 @@ package join
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -10,7 +9,6 @@ import (
 
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
-	"sluice/stages/replicate/peer"
 )
 
 // Promotion delays the readiness of a learner that its leader is going to promote. An operator stops the next member
@@ -52,12 +50,9 @@ func (p *Promotion) Await(ctx context.Context, env worker.Env) error {
 func (p *Promotion) manual(ctx context.Context, env worker.Env) bool {
 	ctx, cancel := context.WithTimeout(ctx, env.Election)
 	defer cancel()
-	leader := p.Leader()
-	connected := p.Connected(leader) // a connection that comes up later says nothing about who has refused
-	status, err := p.Status(ctx, leader)
-	if err != nil { // etcd and the first release have no status, but neither has a former leader that was emptied
-		unsupported := errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrNoHandler)
-		return unsupported && connected && p.Connected(leader)
+	status, unsupported, err := announce.Probe(ctx, p.Leader(), p.Status, p.Connected)
+	if err != nil {
+		return unsupported
 	}
 	return !status.Auto || p.Standby && !status.PromotesStandbys
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"net/url"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/text"
+	"sluice/runtime/address"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
@@ -26,7 +26,7 @@ const Call = "lineage"
 // outgrown the member's --initial-cluster, it dials the member ten times a second.
 const listenFor = 500 * time.Millisecond
 
-// Config connects a Keeper to its member. Its functions must not block.
+// Config connects a Keeper to its member. Its functions must not block, unless they say so.
 type Config struct {
 	Place
 	DataDir string // for messages
@@ -263,7 +263,7 @@ func (k *Keeper) Announce(ctx context.Context) error {
 func onLoopback(urls []string) bool {
 	return !slices.ContainsFunc(urls, func(text string) bool {
 		u, err := url.Parse(text)
-		return err == nil && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback()
+		return err == nil && !address.IsLoopback(u.Hostname())
 	})
 }
 

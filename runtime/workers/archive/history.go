@@ -9,8 +9,8 @@ import (
 	"sluice/internal/datadir"
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/peercall"
+	"sluice/runtime/workers/announce"
 	"sluice/stages/apply/members"
-	"sluice/stages/replicate/peer"
 )
 
 // historyFile holds the history's name. A cluster ID would not do: unrelated clusters can have the same one, and so can
@@ -71,11 +71,9 @@ type historyResponse struct {
 }
 
 func (s *Stage) historyOf(ctx context.Context, m members.Member) historyResponse {
-	connected := s.cfg.Connected(m.ID) // a connection that comes up later says nothing about who has refused
-	status, err := s.cfg.Board.Fetch(ctx, m.ID)
-	if err != nil { // etcd and the first release have neither a status nor an archive
-		unsupported := errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrNoHandler)
-		return historyResponse{received: unsupported && connected && s.cfg.Connected(m.ID)}
+	status, unsupported, err := announce.Probe(ctx, m.ID, s.cfg.Board.Fetch, s.cfg.Connected)
+	if err != nil { // a member without a status has no archive either
+		return historyResponse{received: unsupported}
 	}
 	if status.Archive == nil || !s.owns(status.Archive.History) {
 		return historyResponse{received: true}

@@ -38,7 +38,7 @@ type knowledge struct {
 }
 
 // survey finds the end of the history's newest chain. It moves to another history if there is none, or if the log has
-// diverged from it. It never changes an object.
+// diverged from it. At its first call, it can also move to a peer's later history. It never changes an object.
 // A new history is not listed yet, so that its name is announced even if the store is down.
 func (s *Stage) survey(ctx context.Context, known knowledge) (found survey, err error) {
 	if known.history != "" {

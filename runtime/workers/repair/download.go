@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	steplog "sluice/internal/progress"
+	"sluice/internal/progress"
 	"sluice/internal/version"
 	"sluice/runtime/offline/dbcheck"
 	"sluice/runtime/start/bootstrap"
@@ -75,7 +75,7 @@ func (c Config) download(ctx context.Context, log *bootstrap.Log, url string) (g
 	if err := c.disk().Remove(dir.DBPath(h.Index)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return got, err
 	}
-	step := steplog.Begin(c.Storage.Logger, "downloading a peer's database", h.Bytes, steplog.Bytes)
+	step := progress.Begin(c.Storage.Logger, "downloading a peer's database", h.Bytes, progress.Bytes)
 	defer step.End()
 	content := io.MultiReader(step.Reader(io.LimitReader(response, h.Bytes)), response) // the checksum ends the step
 	if _, err := dir.SaveDB(h.Index, newCheckedBody(content, h.Bytes)); err != nil {

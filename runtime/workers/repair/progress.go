@@ -31,8 +31,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// progress is the part of the fence marker that carries a repair across restarts.
-type progress struct {
+// savedProgress is the part of the fence marker that carries a repair across restarts.
+type savedProgress struct {
 	// Index is that of a verified copy, or 0 before there is one. The repair is committed once the log begins there.
 	Index uint64 `json:"index"`
 }

@@ -112,7 +112,7 @@ func (c Config) hasLog() bool { return wal.Exists(c.disk(), c.Storage.WAL.Dir) }
 // disabled: an ordinary start would delete the old database.
 func (c Config) resume(ctx context.Context) (Outcome, error) {
 	marker, _ := fence.Read(c.Storage.SnapDir)
-	var p progress
+	var p savedProgress
 	if json.Unmarshal(marker.Repair, &p) != nil || !c.hasLog() {
 		return Untouched, nil
 	}

@@ -1,12 +1,12 @@
 package daemon
 
 import (
-	"net"
 	"net/url"
 	"slices"
 	"strings"
 
 	"sluice/internal/condition"
+	"sluice/runtime/address"
 	"sluice/server/config"
 )
 
@@ -22,7 +22,7 @@ func (d *Daemon) checkOpenPeerURL() []condition.Condition {
 func hasOpenPeerURL(c *config.Config) bool {
 	verifies := c.PeerTLS.TrustedCAFile != "" || c.PeerTLS.ClientCertAuth
 	return slices.ContainsFunc(c.ListenPeerURLs, func(u url.URL) bool {
-		local := strings.HasPrefix(u.Scheme, "unix") || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
+		local := strings.HasPrefix(u.Scheme, "unix") || address.IsLoopback(u.Hostname())
 		protected := config.Secure(u) && verifies
 		return !local && !protected
 	})

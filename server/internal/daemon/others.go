@@ -39,7 +39,6 @@ func (d *Daemon) clientDialTLS() *tls.Config {
 // servedElsewhere reports whether there is evidence that other members serve clients: this one is connected to a
 // leader, has found a member that is ready, or was removed by them.
 func (d *Daemon) servedElsewhere() bool {
-	leader := d.member.Leader()
-	connected := leader != 0 && leader != d.member.MemberID() && !d.member.ActiveSince(leader).IsZero()
+	connected := d.member.HasConnectedLeader() && d.member.Leader() != d.member.MemberID()
 	return connected || d.others.Serving() || d.member.Removed()
 }

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/calls"
+	"sluice/runtime/address"
 	"sluice/runtime/settings"
 	"sluice/server/config"
 	"sluice/server/internal/memory"
@@ -132,7 +133,7 @@ func defaultResource(c *config.Config) map[string]string {
 	}
 	if len(c.AdvertisePeerURLs) > 0 {
 		host := c.AdvertisePeerURLs[0].Hostname()
-		if ip := net.ParseIP(host); host == "localhost" || ip.IsLoopback() {
+		if ip := net.ParseIP(host); address.IsLoopback(host) {
 			attributes["ip"] = "127.0.0.1"
 		} else if ip != nil {
 			attributes["ip"] = ip.String()
