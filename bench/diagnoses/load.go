@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/bench/load/loop"
 	"sluice/internal/sleep"
 )
 
@@ -131,19 +132,13 @@ func (c *cluster) run(ctx context.Context, clients []*clientv3.Client) {
 			return err
 		})
 	}
-	request := func() {
-		c.journal.time(ctx, func() error { return calls[rand.IntN(len(calls))](clients[rand.IntN(len(clients))]) })
+	plan := loop.Plan{Rate: 1 / cmp.Or(c.every, lightEvery).Seconds(), Tolerant: true}
+	if c.saturating {
+		plan.Rate, plan.InFlight = 0, inFlight
 	}
-	for i := 0; c.saturating && i < inFlight; i++ {
-		running.Go(func() {
-			for ctx.Err() == nil {
-				request()
-			}
-		})
-	}
-	for ticks := time.Tick(cmp.Or(c.every, lightEvery)); !c.saturating && ctx.Err() == nil; <-ticks {
-		running.Go(request)
-	}
+	_ = plan.Run(ctx, func(context.Context, loop.Call) error { // it fails only when ctx ends
+		return calls[rand.IntN(len(calls))](clients[rand.IntN(len(clients))])
+	}, func(o loop.Outcome) { c.journal.record(ctx, o) })
 	running.Wait()
 }
 
@@ -159,10 +154,16 @@ type finishedCall struct {
 	erred, failed bool
 }
 
-// time records a call, and backs off if it has failed. An error that is the client's own mistake is a response too.
+// time records a call that is due now.
 func (j *journal) time(ctx context.Context, call func() error) {
-	sent := time.Now()
+	due := time.Now()
 	err := call()
+	j.record(ctx, loop.Outcome{Call: loop.Call{Due: due}, Ended: time.Now(), Err: err})
+}
+
+// record adds a call, and backs off if it has failed. An error that is the client's own mistake is a response too.
+func (j *journal) record(ctx context.Context, o loop.Outcome) {
+	err := o.Err
 	code := status.Code(err)
 	if known, ok := errors.AsType[rpctypes.EtcdError](err); ok {
 		code = known.Code()
@@ -170,7 +171,7 @@ func (j *journal) time(ctx context.Context, call func() error) {
 	failed := code == codes.ResourceExhausted || code == codes.Unavailable || code == codes.DeadlineExceeded ||
 		errors.Is(err, context.DeadlineExceeded) || err != nil && strings.Contains(err.Error(), "too many requests")
 	j.mu.Lock()
-	j.calls = append(j.calls, finishedCall{time.Now(), time.Since(sent), err != nil, failed})
+	j.calls = append(j.calls, finishedCall{o.Ended, o.Latency(), err != nil, failed})
 	j.mu.Unlock()
 	if failed {
 		_ = sleep.OrError(ctx, backoff) // the caller notices a cancellation

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/bench/load/lean"
-	"sluice/bench/stats"
+	"sluice/bench/load/loop"
 )
 
 const (
@@ -42,18 +42,20 @@ func expiry(ctx context.Context, urls []string) (r result, err error) {
 		return r, err
 	}
 	time.Sleep(time.Until(due))
-	var latency stats.Histogram
-	for remains := true; remains; {
-		began := time.Now()
+	var tally loop.Tally
+	expired := make(chan struct{})
+	err = loop.Plan{InFlight: 1, Done: expired}.Run(ctx, func(ctx context.Context, _ loop.Call) error {
 		response, err := c.Txn(ctx).If(clientv3.Compare(clientv3.Version("last"), ">", 0)).
 			Then(clientv3.OpPut("other", "")).Commit()
-		if err != nil {
-			return r, fmt.Errorf("put during the expiry: %w", err)
+		if err == nil && !response.Succeeded {
+			close(expired)
 		}
-		latency.Record(time.Since(began).Nanoseconds())
-		remains = response.Succeeded
+		return err
+	}, tally.Add)
+	if err != nil {
+		return r, fmt.Errorf("put during the expiry: %w", err)
 	}
-	return result{rate: leases / time.Since(due).Seconds(), p99Millis: p99Millis(&latency)}, nil
+	return result{rate: leases / time.Since(due).Seconds(), p99Millis: p99Millis(&tally.Latency)}, nil
 }
 
 func grant(ctx context.Context, url string) error {
@@ -66,7 +68,7 @@ func grant(ctx context.Context, url string) error {
 		return err
 	}
 	_, err = conn.Run(ctx, lean.Load{
-		InFlight: 1000, Ops: leases,
+		Plan: loop.Plan{InFlight: 1000, Calls: leases},
 		Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 			return "/etcdserverpb.Lease/LeaseGrant", append(dst, request...)
 		},

@@ -65,7 +65,8 @@ func secondLine(workload string, s builtin.Second) string {
 // warnings says what the figures of a timed run leave out.
 func (r Run) warnings() (all []string) {
 	if r.Failed > 0 {
-		all = append(all, fmt.Sprintf("%s: the figures leave out %s.", r.Workload, term.Count(r.Failed, "failed request")))
+		all = append(all, fmt.Sprintf("%s: the throughput leaves out %s. Their latency lasts until they failed.",
+			r.Workload, term.Count(r.Failed, "failed request")))
 	}
 	if r.EndedEarly {
 		all = append(all, r.Workload+": the run ended early, because more writes might have filled the database quota.")

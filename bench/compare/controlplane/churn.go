@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/bench/load/loop"
 	"sluice/internal/sleep"
 )
 
@@ -40,20 +41,14 @@ func (p *plane) warmUp(ctx context.Context) error {
 
 // churn starts rollouts and config maps at fixed intervals for the given time, and waits until all have finished.
 func (p *plane) churn(ctx context.Context, duration time.Duration) error {
-	began := time.Now()
 	var work sync.WaitGroup
 	every := func(interval time.Duration, task func(ctx context.Context, n int) error) {
-		for n := range max(1, int(duration/interval)) {
-			work.Go(func() {
-				err := sleep.OrError(ctx, time.Until(began.Add(time.Duration(n)*interval)))
-				if err == nil {
-					err = task(ctx, n)
-				}
-				if err != nil {
-					p.fail(err)
-				}
-			})
-		}
+		plan := loop.Plan{Rate: 1 / interval.Seconds(), Calls: max(1, int(duration/interval))}
+		work.Go(func() {
+			if err := plan.Run(ctx, func(ctx context.Context, c loop.Call) error { return task(ctx, c.N) }, nil); err != nil {
+				p.fail(err)
+			}
+		})
 	}
 	every(deploymentInterval, p.rollOut)
 	every(configMapInterval, p.editConfigMap)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"sluice/bench/load/loop"
 	"sluice/bench/stats"
 )
 
@@ -75,22 +76,21 @@ func (p *plane) listBesideWrites(ctx context.Context, duration time.Duration, la
 			return err
 		}
 	}
-	p.spawn(func() (err error) {
-		for tick := time.Tick(writeInterval); err == nil; {
-			patch := fmt.Sprintf(`{"stringData":{"time":"%d"}}`, (<-tick).UnixNano())
-			err = p.send(ctx, http.MethodPatch, namespace+"/secrets/lists", patch)
-		}
-		return err
+	p.spawn(func() error {
+		updates := loop.Plan{Rate: 1 / writeInterval.Seconds(), InFlight: 1}
+		return updates.Run(ctx, func(ctx context.Context, c loop.Call) error {
+			return p.send(ctx, http.MethodPatch, namespace+"/secrets/lists", fmt.Sprintf(`{"stringData":{"n":"%d"}}`, c.N))
+		}, nil)
 	})
-	for n, end := 0, time.Now().Add(duration); n <= warmUpLists || time.Now().Before(end); n++ {
-		time.Sleep(listPauseMin + rand.N(listPauseMax-listPauseMin))
-		began := time.Now()
-		if err := p.send(ctx, http.MethodGet, namespace+"/configmaps", ""); err != nil {
-			return err
-		}
-		if n >= warmUpLists {
-			latencies.Record(int64(time.Since(began)))
-		}
+	list := func(ctx context.Context, _ loop.Call) error {
+		return p.send(ctx, http.MethodGet, namespace+"/configmaps", "")
 	}
-	return context.Cause(ctx)
+	pause := func(loop.Outcome) { time.Sleep(listPauseMin + rand.N(listPauseMax-listPauseMin)) }
+	if err := (loop.Plan{InFlight: 1, Calls: warmUpLists}).Run(ctx, list, pause); err != nil {
+		return err
+	}
+	return loop.Plan{InFlight: 1, Until: time.Now().Add(duration)}.Run(ctx, list, func(o loop.Outcome) {
+		latencies.Record(o.Latency().Nanoseconds())
+		pause(o)
+	})
 }

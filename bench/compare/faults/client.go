@@ -10,6 +10,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/load/loop"
 )
 
 const (
@@ -117,51 +119,36 @@ func (c *client) watch(ctx context.Context) {
 func (c *client) send(ctx, sending context.Context, l load, first time.Time, inFlight *sync.WaitGroup) {
 	ctx, c.abandon = context.WithCancel(ctx)
 	value := strings.Repeat("v", l.valueBytes)
-	slots := make(chan struct{}, saturatingCallsMax)
-	inFlight.Go(func() {
-		pace(sending, first, c.share*float64(l.putsPerSecond), func(n int, due time.Time) {
-			if l.saturating {
-				slots <- struct{}{}
-			}
-			inFlight.Go(func() {
-				c.do(ctx, due, clientv3.OpPut(fmt.Sprintf("%s%s/%d", putPrefix, c.name, n), value))
-				if l.saturating {
-					<-slots
-				}
-			})
-		})
-	})
-	inFlight.Go(func() {
-		pace(sending, first, c.share*float64(l.readsPerSecond), func(_ int, due time.Time) {
-			inFlight.Go(func() { c.do(ctx, due, clientv3.OpGet(readKey)) })
-		})
-	})
-}
-
-// pace calls start at a fixed rate until ctx ends. After a delay, it catches up.
-func pace(ctx context.Context, first time.Time, perSecond float64, start func(n int, due time.Time)) {
-	for n := 0; perSecond > 0; n++ {
-		due := first.Add(time.Duration(float64(n) / perSecond * float64(time.Second)))
-		if sleep(ctx, time.Until(due)) != nil {
-			return
+	run := func(perSecond, clients int, op func(n int) clientv3.Op) {
+		plan := loop.Plan{
+			Rate: c.share * float64(perSecond), Start: first, InFlight: clients, Done: sending.Done(), Tolerant: true,
 		}
-		start(n, due)
+		_ = plan.Run(ctx, func(ctx context.Context, call loop.Call) error { // it fails only if ctx ends
+			ctx, cancel := context.WithTimeout(ctx, callTimeout)
+			defer cancel()
+			_, err := c.Do(ctx, op(call.N))
+			return err
+		}, func(o loop.Outcome) { c.record(o, op(o.N)) })
 	}
+	put := func(n int) clientv3.Op { return clientv3.OpPut(fmt.Sprintf("%s%s/%d", putPrefix, c.name, n), value) }
+	if l.saturating {
+		inFlight.Go(func() { run(l.putsPerSecond, saturatingCallsMax, put) })
+		return
+	}
+	inFlight.Go(func() { run(l.putsPerSecond, 0, put) })
+	inFlight.Go(func() { run(l.readsPerSecond, 0, func(int) clientv3.Op { return clientv3.OpGet(readKey) }) })
 }
 
-func (c *client) do(ctx context.Context, due time.Time, op clientv3.Op) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	_, err := c.Do(ctx, op)
+func (c *client) record(o loop.Outcome, op clientv3.Op) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	record, last := call{due: due, ended: time.Now(), failed: err != nil}, &c.lastRead
+	record, last := call{due: o.Due, ended: o.Ended, failed: o.Err != nil}, &c.lastRead
 	if op.IsPut() {
 		record.key, last = string(op.KeyBytes()), &c.lastPut
 	}
 	c.calls = append(c.calls, record)
-	if err == nil && due.After(*last) {
-		*last = due
+	if o.Err == nil && o.Due.After(*last) {
+		*last = o.Due
 	}
 }
 

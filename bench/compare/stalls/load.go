@@ -33,12 +33,11 @@ const (
 
 var kindNames = [...]string{put: "put", read: "read", renewal: "renewal", event: "watch delay"}
 
-// cadences has the time of the first call of each kind, and the interval between its calls.
-var cadences = [...]struct{ first, interval time.Duration }{
-	put:     {0, 10 * time.Millisecond},
-	read:    {5 * time.Millisecond, 10 * time.Millisecond},
-	renewal: {2 * time.Millisecond, time.Second / 30},
-}
+// cadences has the time of the first call of each kind, and its calls per second.
+var cadences = [...]struct {
+	first time.Duration
+	rate  float64
+}{put: {0, 100}, read: {5 * time.Millisecond, 100}, renewal: {2 * time.Millisecond, 30}}
 
 // sample is one call, or one event at one watcher.
 type sample struct {
@@ -100,18 +99,18 @@ func (c *cluster) runTurn(ctx context.Context, s schedule) (turn, error) {
 
 // send makes the calls of a turn, and then writes the key that ends the watchers.
 func (l *load) send(ctx context.Context, length time.Duration) error {
-	var calls sync.WaitGroup
-	for k, cadence := range cadences {
-		calls.Go(func() {
-			for n, due := 0, cadence.first; due < length; n, due = n+1, due+cadence.interval {
-				if !sleep.For(ctx, time.Until(l.began.Add(due))) {
-					return
-				}
-				calls.Go(func() { l.call(ctx, kind(k), n, due) })
-			}
+	err := loop.Parallel(ctx, len(cadences), len(cadences), func(ctx context.Context, i int) error {
+		k := kind(i)
+		plan := loop.Plan{
+			Rate: cadences[k].rate, Start: l.began.Add(cadences[k].first), Until: l.began.Add(length), Tolerant: true,
+		}
+		return plan.Run(ctx, func(ctx context.Context, c loop.Call) error { return l.call(ctx, k, c) }, func(o loop.Outcome) {
+			l.record(sample{kind: k, role: o.N % memberCount, due: o.Due.Sub(l.began), took: o.Latency(), failed: o.Err != nil})
 		})
+	})
+	if err != nil {
+		return err
 	}
-	calls.Wait()
 	for { // a member may still refuse calls after a long stall
 		_, err := l.clients[0].Put(ctx, l.prefix, "")
 		if err == nil || !sleep.For(ctx, 100*time.Millisecond) {
@@ -120,22 +119,20 @@ func (l *load) send(ctx context.Context, length time.Duration) error {
 	}
 }
 
-// call makes the nth call of a kind. A put's value starts with its due time, for the watchers.
-func (l *load) call(ctx context.Context, k kind, n int, due time.Duration) {
-	role, key := n%memberCount, fmt.Sprint(l.prefix, n%keys)
-	client := l.clients[role]
-	var err error
+// call makes a call of a kind. A put's value starts with its due time, for the watchers.
+func (l *load) call(ctx context.Context, k kind, c loop.Call) (err error) {
+	client, key := l.clients[c.N%memberCount], fmt.Sprint(l.prefix, c.N%keys)
 	switch k {
 	case put:
 		value := make([]byte, valueBytes)
-		binary.BigEndian.PutUint64(value, uint64(due))
+		binary.BigEndian.PutUint64(value, uint64(c.Due.Sub(l.began)))
 		_, err = client.Put(ctx, key, string(value))
 	case read:
 		_, err = client.Get(ctx, key)
 	case renewal:
 		_, err = client.KeepAliveOnce(ctx, client.lease)
 	}
-	l.record(sample{kind: k, role: role, due: due, failed: err != nil})
+	return err
 }
 
 // watch records the events at one member, until the one that ends the turn.
@@ -152,14 +149,14 @@ func (l *load) watch(ctx context.Context, role int, responses clientv3.WatchChan
 				if string(e.Kv.Key) == l.prefix {
 					return nil
 				}
-				l.record(sample{kind: event, role: role, due: time.Duration(binary.BigEndian.Uint64(e.Kv.Value))})
+				due := time.Duration(binary.BigEndian.Uint64(e.Kv.Value))
+				l.record(sample{kind: event, role: role, due: due, took: time.Since(l.began) - due})
 			}
 		}
 	}
 }
 
 func (l *load) record(s sample) {
-	s.took = time.Since(l.began) - s.due
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.samples = append(l.samples, s)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/bench/load/loop"
 	"sluice/bench/stats"
 )
 
@@ -40,7 +40,7 @@ type Result struct {
 	Failed  int
 	Seconds []Second
 	Elapsed time.Duration
-	Latency *stats.Histogram
+	Latency *stats.Histogram // of failed operations too
 	// Mean is the mean time until a response.
 	Mean time.Duration
 	// Fifths are the responses per second in each fifth of the operations, or of a timed run.
@@ -67,14 +67,13 @@ type Job struct {
 	background sync.WaitGroup
 	dialed     []*clientv3.Client // the workload's own connections
 
-	mu                sync.Mutex // guards below, which all clients or watchers write
-	responses, events stats.Histogram
-	waited            time.Duration // the sum of responses
-	fifths            []time.Time   // when each fifth of the responses was complete
-	window            window
-	answered          time.Duration // from began until the latest response
-	failed            int
-	failure           error // the latest
+	mu       sync.Mutex // guards below, which all clients or watchers write
+	calls    loop.Tally
+	events   stats.Histogram
+	waited   time.Duration // the sum of responses
+	fifths   []time.Time   // when each fifth of the responses was complete
+	window   *loop.Tally   // the current Second
+	answered time.Duration // from began until the latest response
 }
 
 // Prepare does everything that should not be measured: it opens the connections, writes the keys to be read, and
@@ -112,31 +111,17 @@ func (s *Session) warmUp(ctx context.Context) error {
 // Run performs spec.Ops operations, or as many as begin within spec.Duration. It stops at the first error that it
 // cannot outlast. When it returns, no request is in flight.
 func (j *Job) Run(seed uint64) (Result, error) {
-	var issued atomic.Int64
-	var clients sync.WaitGroup
 	j.began = time.Now()
 	seconds := j.countSeconds()
-	for i := range j.spec.Clients {
-		clients.Go(func() {
-			c, g := j.session.Conns[i%len(j.session.Conns)], rand.New(rand.NewPCG(seed, uint64(i)))
-			for n := issued.Add(1); n <= int64(j.spec.Ops); n = issued.Add(1) {
-				due, inTime := j.await(n)
-				if !inTime || j.running.Err() != nil {
-					return
-				}
-				j.step(c, g, due)
-			}
-		})
-	}
-	clients.Wait()
+	j.send(seed)
 	// The wait for a lost member's last requests to time out is not part of the run.
 	elapsed := max(j.answered, min(time.Since(j.began), j.spec.Duration))
-	result := Result{Ops: j.responses.Count(), Failed: j.failed, Elapsed: elapsed, Latency: &j.responses}
+	result := Result{Ops: j.calls.Succeeded, Failed: j.calls.Failed, Elapsed: elapsed, Latency: &j.calls.Latency}
 	result.Seconds = seconds()
 	if result.Ops == 0 {
-		j.stop(cmp.Or(j.failure, errors.New("no operation began in time")))
+		j.stop(cmp.Or(j.calls.FirstErr, errors.New("no operation began in time")))
 	}
-	result.Mean = j.waited / time.Duration(max(1, j.responses.Count()))
+	result.Mean = j.waited / time.Duration(max(1, result.Ops))
 	from := j.began
 	for _, to := range j.fifths {
 		result.Fifths, from = append(result.Fifths, float64(j.spec.Ops/5)/max(to.Sub(from), 1).Seconds()), to
@@ -158,38 +143,45 @@ func (j *Job) Run(seed uint64) (Result, error) {
 	return result, context.Cause(j.running)
 }
 
-// await waits until the n-th operation is due or the job stops, and returns the due time. At a fixed rate that time
-// does not depend on earlier responses, so a stall counts in the latency of every operation that it delays.
-func (j *Job) await(n int64) (due time.Time, inTime bool) {
-	now, end := time.Now(), j.began.Add(j.spec.Duration)
-	inTime = j.spec.Duration == 0 || now.Before(end)
-	if j.spec.Rate == 0 {
-		return now, inTime
+// send runs the clients. A timed run lasts for its duration, unless it reaches spec.Ops or stops.
+func (j *Job) send(seed uint64) {
+	plan := loop.Plan{InFlight: j.spec.Clients, Calls: j.spec.Ops, Rate: j.spec.Rate, Tolerant: true}
+	if plan.Rate > 0 {
+		plan.Start = j.began.Add(time.Duration(float64(time.Second) / plan.Rate))
 	}
-	due = j.began.Add(time.Duration(float64(n) / j.spec.Rate * float64(time.Second)))
-	if j.spec.Duration > 0 && due.After(end) {
-		due, inTime = end, false
+	if j.spec.Duration > 0 {
+		timed, cancel := context.WithDeadline(j.running, j.began.Add(j.spec.Duration))
+		defer cancel()
+		plan.Done = timed.Done()
 	}
-	select {
-	case <-time.After(time.Until(due)):
-	case <-j.running.Done():
+	random := make([]*rand.Rand, j.spec.Clients)
+	for slot := range random {
+		random[slot] = rand.New(rand.NewPCG(seed, uint64(slot)))
 	}
-	return due, inTime
+	_ = plan.Run(j.running, func(ctx context.Context, call loop.Call) error { // Run reports the cause of j.running
+		return j.step(ctx, j.session.Conns[call.Slot%len(j.session.Conns)], random[call.Slot], call.Due)
+	}, j.record)
 }
 
-func (j *Job) step(c *clientv3.Client, g *rand.Rand, due time.Time) {
-	call, cancel := j.session.Request(j.running)
+// step performs one operation. An error stops the job, unless it is temporary and the run is timed.
+func (j *Job) step(ctx context.Context, c *clientv3.Client, g *rand.Rand, due time.Time) error {
+	ctx, cancel := j.session.Request(ctx)
 	defer cancel()
-	switch err := j.operate(call, c, g, due); {
-	case errors.Is(err, context.DeadlineExceeded):
-		j.fail(fmt.Errorf("%s did not respond within %v (--command-timeout)", c.Endpoints()[0], j.session.Timeout))
-	case unavailable(err):
-		j.fail(fmt.Errorf("request to %s: %w", c.Endpoints()[0], err))
-	case err != nil:
-		j.stop(fmt.Errorf("request to %s: %w", c.Endpoints()[0], err))
-	default:
-		j.record(&j.responses, time.Since(due))
+	err := j.operate(ctx, c, g, due)
+	if err == nil {
+		return nil
 	}
+	timedOut := errors.Is(err, context.DeadlineExceeded)
+	temporary := timedOut || unavailable(err)
+	if timedOut {
+		err = fmt.Errorf("%s did not respond within %v (--command-timeout)", c.Endpoints()[0], j.session.Timeout)
+	} else {
+		err = fmt.Errorf("request to %s: %w", c.Endpoints()[0], err)
+	}
+	if !temporary || j.spec.Duration == 0 {
+		j.stop(err)
+	}
+	return err
 }
 
 // unavailable reports whether err is one that an election or a member's restart causes.
@@ -200,30 +192,30 @@ func unavailable(err error) bool {
 	return status.Code(err) == codes.Unavailable
 }
 
-// fail counts a temporary error in a timed run, and ends any other run.
-func (j *Job) fail(err error) {
-	if j.spec.Duration == 0 {
-		j.stop(err)
+// record counts an operation, unless the end of the job has cut it off. After a failure, its client pauses.
+func (j *Job) record(o loop.Outcome) {
+	if o.Err != nil && j.running.Err() != nil {
 		return
 	}
 	j.mu.Lock()
-	j.failed, j.failure = j.failed+1, err
-	j.window.failed++
-	j.mu.Unlock()
-	time.Sleep(failurePause)
-}
-
-func (j *Job) record(h *stats.Histogram, latency time.Duration) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	h.Record(latency.Nanoseconds())
-	if h == &j.responses {
-		j.waited, j.answered = j.waited+latency, time.Since(j.began)
-		j.window.latency.Record(latency.Nanoseconds())
-		if fifth := j.spec.Ops / 5; fifth > 0 && h.Count()%fifth == 0 {
-			j.fifths = append(j.fifths, time.Now())
+	j.calls.Add(o)
+	j.window.Add(o)
+	if o.Err == nil {
+		j.waited, j.answered = j.waited+o.Latency(), o.Ended.Sub(j.began)
+		if fifth := j.spec.Ops / 5; fifth > 0 && j.calls.Succeeded%fifth == 0 {
+			j.fifths = append(j.fifths, o.Ended)
 		}
 	}
+	j.mu.Unlock()
+	if o.Err != nil {
+		time.Sleep(failurePause)
+	}
+}
+
+func (j *Job) recordEvent(delay time.Duration) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.events.Record(delay.Nanoseconds())
 }
 
 // Close ends the job's watches, lease renewals and connections.

@@ -4,25 +4,20 @@ import (
 	"sync"
 	"time"
 
-	"sluice/bench/stats"
+	"sluice/bench/load/loop"
 )
 
 // Second describes the operations that ended in one second of a run.
 type Second struct {
 	End      float64 // seconds since the run began
 	Rate     float64 // responses per second
-	P50, P99 float64 // microseconds; 0 without a response
+	P50, P99 float64 // microseconds; 0 if no operation ended
 	Failed   int     `json:",omitempty"`
-}
-
-// window collects the current Second.
-type window struct {
-	latency stats.Histogram
-	failed  int
 }
 
 // countSeconds ends a window every second, until stop is called. An unfinished second is left out.
 func (j *Job) countSeconds() (stop func() []Second) {
+	j.window = new(loop.Tally)
 	var all []Second
 	var from time.Duration
 	count := func() {
@@ -32,11 +27,11 @@ func (j *Job) countSeconds() (stop func() []Second) {
 		}
 		j.mu.Lock()
 		w := j.window
-		j.window = window{}
+		j.window = new(loop.Tally)
 		j.mu.Unlock()
 		s := Second{
-			End: to.Seconds(), Rate: float64(w.latency.Count()) / (to - from).Seconds(), Failed: w.failed,
-			P50: float64(w.latency.Quantile(0.5)) / 1000, P99: float64(w.latency.Quantile(0.99)) / 1000,
+			End: to.Seconds(), Rate: float64(w.Succeeded) / (to - from).Seconds(), Failed: w.Failed,
+			P50: float64(w.Latency.Quantile(0.5)) / 1000, P99: float64(w.Latency.Quantile(0.99)) / 1000,
 		}
 		all, from = append(all, s), to
 		if j.EachSecond != nil {

@@ -31,7 +31,7 @@ func prepareWatch(ctx context.Context, j *Job) error {
 			if len(e.Kv.Value) < stampBytes {
 				return // somebody else deleted the key
 			}
-			j.record(&j.events, time.Since(epoch)-time.Duration(binary.BigEndian.Uint64(e.Kv.Value)))
+			j.recordEvent(time.Since(epoch) - time.Duration(binary.BigEndian.Uint64(e.Kv.Value)))
 			if missing.Add(-1) == 0 {
 				close(complete)
 			}

@@ -3,8 +3,9 @@ package fleet
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
+
+	"sluice/bench/load/loop"
 )
 
 const (
@@ -12,8 +13,6 @@ const (
 	sendersMax = 1024
 	// backlogMax bounds the requests that are due and wait for a sender. Further ones fail.
 	backlogMax = 1 << 16
-	// pauseMax is how soon the schedule notices the end of a trial.
-	pauseMax = 20 * time.Millisecond
 	// stride is a prime above any number of objects, so that its multiples visit each object once.
 	stride = 1_000_000_007
 )
@@ -57,41 +56,37 @@ func (s *schedule) next(phase *record) request {
 // generate sends the model's requests until ctx ends, and then waits for those in flight. A request is due at a time
 // that does not depend on earlier responses. If abandon has ended too, requests that wait for a sender are dropped.
 func (t *trial) generate(ctx, abandon context.Context) {
-	backlog := make(chan request, backlogMax)
-	// A sender is started only when no other is idle, so a light load keeps few stacks and buffers in use.
-	idle := make(chan struct{}, sendersMax)
-	var senders sync.WaitGroup
-	defer senders.Wait()
-	defer close(backlog)
-	schedules, started := t.schedules(), 0
-	for ctx.Err() == nil {
-		s := &schedules[0]
-		for i := range schedules {
-			if schedules[i].due < s.due {
-				s = &schedules[i]
-			}
-		}
-		late := t.now() - s.due
-		if late < 0 {
-			time.Sleep(min(-late, pauseMax))
-			continue
-		}
-		q := s.next(t.recorder.issue(s.Verb, late))
-		select {
-		case backlog <- q:
-		default:
-			t.recorder.finish(q, t.now(), errBacklog)
-			continue
-		}
-		select {
-		case <-idle:
-		default:
-			if started < sendersMax {
-				started++
-				senders.Go(func() { t.serve(abandon, backlog, idle) })
-			}
+	senders := make([]sender, sendersMax)
+	loop.Open[request]{
+		Schedule: &traffic{trial: t, streams: t.schedules()}, Done: ctx.Done(), InFlight: sendersMax, Backlog: backlogMax,
+		Refuse: func(q request) { t.recorder.finish(q, t.now(), errBacklog) },
+	}.Run(abandon, func(slot int, q request) {
+		senders[slot].store = t.store
+		err := senders[slot].send(abandon, q)
+		t.recorder.finish(q, t.now(), err)
+	})
+}
+
+// traffic merges the model's streams into one loop.Schedule.
+type traffic struct {
+	trial    *trial
+	streams  []schedule
+	earliest *schedule
+}
+
+func (m *traffic) Next() (time.Time, bool) {
+	m.earliest = &m.streams[0]
+	for i := range m.streams {
+		if m.streams[i].due < m.earliest.due {
+			m.earliest = &m.streams[i]
 		}
 	}
+	return time.Now().Add(m.earliest.due - m.trial.now()), true
+}
+
+func (m *traffic) Take() request {
+	s := m.earliest
+	return s.next(m.trial.recorder.issue(s.Verb, m.trial.now()-s.due))
 }
 
 func (t *trial) schedules() []schedule {
@@ -105,19 +100,4 @@ func (t *trial) schedules() []schedule {
 		}
 	}
 	return all
-}
-
-func (t *trial) serve(abandon context.Context, backlog <-chan request, idle chan<- struct{}) {
-	s := sender{store: t.store}
-	for q := range backlog {
-		if abandon.Err() != nil {
-			continue
-		}
-		err := s.send(abandon, q)
-		t.recorder.finish(q, t.now(), err)
-		select {
-		case idle <- struct{}{}:
-		default:
-		}
-	}
 }

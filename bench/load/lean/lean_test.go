@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/stats"
+	"sluice/bench/load/loop"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -148,9 +148,9 @@ func TestClosedLoop(t *testing.T) {
 			c := dial(t)
 			var want [inFlight]int64
 			size, answers := 0, 0
-			var latency stats.Histogram
+			var tally loop.Tally
 			done, err := c.Run(t.Context(), Load{
-				InFlight: inFlight, Ops: ops, Latency: &latency,
+				Plan: loop.Plan{InFlight: inFlight, Calls: ops}, Tally: &tally,
 				Next: func(slot int, _ time.Time, dst []byte) (string, []byte) {
 					size = size%700 + 1
 					want[slot] = int64(size)
@@ -168,8 +168,8 @@ func TestClosedLoop(t *testing.T) {
 					return nil
 				},
 			})
-			if err != nil || done != ops || answers != ops || latency.Count() != ops {
-				t.Errorf("%d done, %d answers, %d latencies, %v", done, answers, latency.Count(), err)
+			if err != nil || done != ops || answers != ops || tally.Latency.Count() != ops {
+				t.Errorf("%d done, %d answers, %d latencies, %v", done, answers, tally.Latency.Count(), err)
 			}
 			if c.Streams() != 0 {
 				t.Errorf("%d streams are left", c.Streams())
@@ -183,14 +183,14 @@ func TestOpenLoopBeginsWhatIsDue(t *testing.T) {
 	for name, dial := range serve(t) {
 		t.Run(name, func(t *testing.T) {
 			start := time.Now()
-			var latency stats.Histogram
+			var tally loop.Tally
 			done, err := dial(t).Run(t.Context(), Load{
-				InFlight: 1000, Start: start, Interval: time.Millisecond, Until: start.Add(200 * time.Millisecond),
-				Latency: &latency,
-				Next:    func(_ int, _ time.Time, dst []byte) (string, []byte) { return put, dst },
+				Plan:  loop.Plan{InFlight: 1000, Start: start, Rate: 1000, Until: start.Add(200 * time.Millisecond)},
+				Tally: &tally,
+				Next:  func(_ int, _ time.Time, dst []byte) (string, []byte) { return put, dst },
 			})
-			if err != nil || done != 200 || latency.Count() != 200 {
-				t.Errorf("%d calls, %d latencies, %v", done, latency.Count(), err)
+			if err != nil || done != 200 || tally.Latency.Count() != 200 {
+				t.Errorf("%d calls, %d latencies, %v", done, tally.Latency.Count(), err)
 			}
 		})
 	}
@@ -201,7 +201,7 @@ func TestRefusedCallIsReported(t *testing.T) {
 	for name, dial := range serve(t) {
 		t.Run(name, func(t *testing.T) {
 			n := 0
-			done, err := dial(t).Run(t.Context(), Load{InFlight: 1, Ops: 10,
+			done, err := dial(t).Run(t.Context(), Load{Plan: loop.Plan{InFlight: 1, Calls: 10},
 				Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 					key := "k"
 					if n++; n == 4 {
@@ -213,7 +213,7 @@ func TestRefusedCallIsReported(t *testing.T) {
 			if !errors.As(err, &refused) || *refused != (StatusError{8, "no space, sorry"}) || done != 3 {
 				t.Errorf("%d done, %v", done, err)
 			}
-			_, err = dial(t).Run(t.Context(), Load{InFlight: 1, Ops: 1,
+			_, err = dial(t).Run(t.Context(), Load{Plan: loop.Plan{InFlight: 1, Calls: 1},
 				Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 					return "/no.Such/Method", dst
 				}})
@@ -231,7 +231,7 @@ func TestLargeAndEmptyAnswers(t *testing.T) {
 			c := dial(t)
 			for round := range 3 {
 				done, err := c.Run(t.Context(), Load{
-					InFlight: 2, Ops: 2,
+					Plan: loop.Plan{InFlight: 2, Calls: 2},
 					Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 						return get, append(dst, message(t, &pb.RangeRequest{Key: []byte("k"), Limit: 5})...)
 					},
@@ -254,7 +254,7 @@ func TestLargeAndEmptyAnswers(t *testing.T) {
 			}
 			messages := 0
 			done, err := c.Run(t.Context(), Load{
-				InFlight: 1, Ops: 1,
+				Plan: loop.Plan{InFlight: 1, Calls: 1},
 				Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 					return rangeStream, append(dst, message(t, &pb.RangeRequest{Key: []byte("k"), Limit: 1000})...)
 				},
@@ -263,7 +263,7 @@ func TestLargeAndEmptyAnswers(t *testing.T) {
 			if err != nil || done != 1 || messages != 1000 {
 				t.Errorf("%d done, %d messages, %v", done, messages, err)
 			}
-			done, err = c.Run(t.Context(), Load{InFlight: 1, Ops: 1,
+			done, err = c.Run(t.Context(), Load{Plan: loop.Plan{InFlight: 1, Calls: 1},
 				Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 					return put, append(dst, message(t, &pb.PutRequest{Key: []byte("empty")})...)
 				}})
@@ -282,7 +282,7 @@ func TestUnreadAnswers(t *testing.T) {
 			for limit := range int64(3) { // megabytes
 				pieces := 0
 				done, err := c.Run(t.Context(), Load{
-					InFlight: 2, Ops: 4, Unread: true,
+					Plan: loop.Plan{InFlight: 2, Calls: 4}, Unread: true,
 					Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 						return get, append(dst, message(t, &pb.RangeRequest{Key: []byte("k"), Limit: limit})...)
 					},
@@ -306,7 +306,7 @@ func TestLargeRequestsRespectTheWindow(t *testing.T) {
 	for name, dial := range serve(t) {
 		t.Run(name, func(t *testing.T) {
 			value := make([]byte, 30<<10)
-			done, err := dial(t).Run(t.Context(), Load{InFlight: 50, Ops: 300,
+			done, err := dial(t).Run(t.Context(), Load{Plan: loop.Plan{InFlight: 50, Calls: 300},
 				Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 					return put, append(dst, message(t, &pb.PutRequest{Key: []byte("k"), Value: value})...)
 				}})
@@ -323,7 +323,8 @@ func TestRunEndsWithContext(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			calls := 0
-			_, err := dial(t).Run(ctx, Load{InFlight: 1, Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
+			plan := loop.Plan{InFlight: 1}
+			_, err := dial(t).Run(ctx, Load{Plan: plan, Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 				if calls++; calls == 100 {
 					cancel()
 				}
@@ -342,7 +343,7 @@ func TestMethodsShareAConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n, messages := 0, 0
 			done, err := dial(t).Run(t.Context(), Load{
-				InFlight: 3, Ops: 120,
+				Plan: loop.Plan{InFlight: 3, Calls: 120},
 				Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 					n++
 					if method := []string{put, put, rangeStream, put, get, rangeStream}[n%6]; method != rangeStream {

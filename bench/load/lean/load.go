@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"sluice/bench/stats"
+	"sluice/bench/load/loop"
 )
 
-// Load is a run of unary calls on one connection. With an Interval it is an open loop: call n is due at Start
-// plus n intervals, whatever happened to the calls before it, and its latency counts from then. Without one
-// it is a closed loop: InFlight calls are under way at any time.
+// Load is a loop of unary calls on one connection, all made by one goroutine. Its plan needs an InFlight.
 type Load struct {
-	InFlight int // most calls under way; each has a slot 0..InFlight-1 of its own
+	loop.Plan
 	// Next appends the message of the slot's next call, due then, to dst.
 	Next func(slot int, due time.Time, dst []byte) (method string, msg []byte)
 	// Answer looks at an answer; nil if the status says enough. msg is valid during the call only.
@@ -21,15 +19,8 @@ type Load struct {
 	// Unread says that Answer is not to see answers that come in pieces, but gets nil for them: to put large ones
 	// together, which takes as much memory as the server's, would disturb the client's other connections.
 	Unread bool
-	// Failed is told of a call that ended otherwise than OK, whose latency then counts like any other; if nil,
-	// such a call ends the run.
-	Failed   func(err error)
-	Ops      int       // calls at most; 0 is no limit
-	Until    time.Time // no call begins, or is due, later; zero is no limit
-	Start    time.Time
-	Interval time.Duration
-	Latency  *stats.Histogram
-	Done     <-chan struct{} // no call begins once it is closed; may be nil
+	// Tally, unless nil, counts the calls.
+	Tally *loop.Tally
 }
 
 // ErrNoAnswer is reported for a call that ended well without a message.
@@ -41,7 +32,8 @@ type run struct {
 	conn     *Conn
 	began    int // calls
 	ended    int
-	free     []int // slots
+	free     []int       // slots
+	calls    []loop.Call // by slot
 	answered []bool
 	// The next call, while the server's window has no room for it.
 	held   bool
@@ -50,12 +42,15 @@ type run struct {
 	msg    []byte
 }
 
-// Run works off l and returns how many calls were answered, all with status OK unless Failed is set: any other
+// Run works off l and returns how many calls were answered, all with status OK unless l is Tolerant: any other
 // ends it with an error. It ends early when ctx does.
 func (c *Conn) Run(ctx context.Context, l Load) (int, error) {
 	stop := context.AfterFunc(ctx, func() { c.socket.Close() })
 	defer stop()
-	r := &run{Load: l, conn: c, answered: make([]bool, l.InFlight)}
+	if l.Start.IsZero() {
+		l.Start = time.Now()
+	}
+	r := &run{Load: l, conn: c, calls: make([]loop.Call, l.InFlight), answered: make([]bool, l.InFlight)}
 	for slot := range l.InFlight {
 		r.free = append(r.free, l.InFlight-1-slot)
 	}
@@ -79,18 +74,10 @@ func (c *Conn) Run(ctx context.Context, l Load) (int, error) {
 // begin starts the calls that are due, and returns when the next one is: zero if only an answer can allow
 // one, or if none is to come.
 func (r *run) begin() (next time.Time, err error) {
-	select {
-	case <-r.Done:
-		return time.Time{}, nil
-	default:
-	}
 	now := time.Now()
-	for (r.held || len(r.free) > 0) && (r.Ops == 0 || r.began < r.Ops) {
-		due := now
-		if r.Interval > 0 {
-			due = r.Start.Add(time.Duration(r.began) * r.Interval)
-		}
-		if !r.Until.IsZero() && !due.Before(r.Until) {
+	for r.held || len(r.free) > 0 {
+		due, ok := r.Due(r.began, now)
+		if !ok {
 			return time.Time{}, nil
 		}
 		if due.After(now) {
@@ -108,7 +95,7 @@ func (r *run) begin() (next time.Time, err error) {
 			return time.Time{}, nil
 		}
 		s := r.conn.Open(r.method)
-		s.Tag, s.Since = r.slot, due.UnixNano()
+		s.Tag, r.calls[r.slot] = r.slot, loop.Call{N: r.began, Slot: r.slot, Due: due}
 		if err := r.conn.Send(s, r.msg, true); err != nil {
 			return time.Time{}, err
 		}
@@ -136,14 +123,11 @@ func (r *run) Ended(s *Stream, err error) error {
 	if err == nil && !r.answered[s.Tag] {
 		err = ErrNoAnswer
 	}
-	if err != nil && r.Failed == nil {
+	if r.Tally != nil {
+		r.Tally.Add(loop.Outcome{Call: r.calls[s.Tag], Ended: time.Now(), Err: err})
+	}
+	if err != nil && !r.Tolerant {
 		return fmt.Errorf("call %d: %w", r.ended, err)
-	}
-	if err != nil {
-		r.Failed(err)
-	}
-	if r.Latency != nil {
-		r.Latency.Record(time.Now().UnixNano() - s.Since)
 	}
 	r.ended++
 	r.free = append(r.free, s.Tag)

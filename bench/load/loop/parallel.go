@@ -2,27 +2,14 @@ package loop
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
 )
 
-// Parallel calls do for 0 to n-1 from several goroutines, until the first error.
+// Parallel calls do for 0 to n-1 in a closed loop of several workers, until the first error.
 func Parallel(ctx context.Context, workers, n int, do func(context.Context, int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range workers {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				if err := do(ctx, i); err != nil {
-					cancel(err)
-				}
-			}
-		})
+	if workers == 0 || n == 0 { // in a Plan, 0 means no limit
+		return context.Cause(ctx)
 	}
-	wg.Wait()
-	return context.Cause(ctx)
+	return Plan{InFlight: workers, Calls: n}.Run(ctx, func(ctx context.Context, c Call) error { return do(ctx, c.N) }, nil)
 }
 
 // Scatter returns the i-th of the numbers 0 to n-1 in a fixed order that looks random. n must be below 2^31.

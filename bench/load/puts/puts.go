@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/bench/load/lean"
-	"sluice/bench/stats"
+	"sluice/bench/load/loop"
 )
 
 // Prefix starts every key.
@@ -34,10 +34,9 @@ type Load struct {
 
 // Result is what the clients saw.
 type Result struct {
-	Succeeded, Failed int
-	Began             time.Time
-	Elapsed           time.Duration
-	Latency           stats.Histogram
+	loop.Tally
+	Began   time.Time
+	Elapsed time.Duration
 }
 
 // Rate returns the successful puts per second.
@@ -49,30 +48,36 @@ func sentAt(value []byte) time.Time { return time.Unix(0, int64(binary.BigEndian
 // Run spreads the connections over urls, which are plain HTTP.
 func (l Load) Run(ctx context.Context, urls []string) (*Result, error) {
 	var group errgroup.Group
-	parts, began := make([]Result, l.Connections), time.Now()
-	for client := range parts {
-		group.Go(func() error { return l.runClient(ctx, client, urls[client%len(urls)], began, &parts[client]) })
+	r := &Result{Began: time.Now()}
+	for client := range l.Connections {
+		group.Go(func() error { return l.runClient(ctx, client, urls[client%len(urls)], r) })
 	}
 	err := group.Wait()
-	sum := &Result{Began: began, Elapsed: time.Since(began)}
-	for i := range parts {
-		sum.Succeeded += parts[i].Succeeded
-		sum.Failed += parts[i].Failed
-		sum.Latency.Add(&parts[i].Latency)
+	r.Elapsed = time.Since(r.Began)
+	return r, err
+}
+
+// plan returns one connection's share of the load.
+func (l Load) plan(client int, began time.Time) loop.Plan {
+	p := loop.Plan{InFlight: l.InFlight, Calls: l.Ops, Tolerant: true}
+	if l.Interval > 0 {
+		p.Rate, p.Start = 1/(float64(l.Connections)*l.Interval.Seconds()), began.Add(time.Duration(client)*l.Interval)
 	}
-	return sum, err
+	if l.Duration > 0 {
+		p.Until = began.Add(l.Duration)
+	}
+	return p
 }
 
 // keyNumber returns the key of a connection's n-th request.
-func (l Load) keyNumber(n int) int64 {
+func (l Load) keyNumber(n int) int {
 	if l.Keys == 0 {
-		return int64(n % keysPerConnection)
+		return n % keysPerConnection
 	}
-	const stride = 2654435761 // a prime, so every key has its turn
-	return int64(n%l.Keys) * stride % int64(l.Keys)
+	return loop.Scatter(n, l.Keys)
 }
 
-func (l Load) runClient(ctx context.Context, client int, url string, began time.Time, r *Result) error {
+func (l Load) runClient(ctx context.Context, client int, url string, r *Result) error {
 	conn, err := lean.Dial(ctx, strings.TrimPrefix(url, "http://"), nil, nil)
 	if err != nil {
 		return err
@@ -80,8 +85,7 @@ func (l Load) runClient(ctx context.Context, client int, url string, began time.
 	var key []byte
 	value, sent := make([]byte, l.ValueBytes), 0
 	load := lean.Load{
-		InFlight: l.InFlight, Ops: l.Ops, Latency: &r.Latency, Failed: func(error) { r.Failed++ },
-		Start: began.Add(time.Duration(client) * l.Interval), Interval: time.Duration(l.Connections) * l.Interval,
+		Plan: l.plan(client, r.Began), Tally: &r.Tally,
 		Next: func(_ int, now time.Time, dst []byte) (string, []byte) {
 			sent++
 			key = fmt.Appendf(key[:0], "%s%d/%d", Prefix, client, l.keyNumber(sent))
@@ -93,10 +97,6 @@ func (l Load) runClient(ctx context.Context, client int, url string, began time.
 			return "/etcdserverpb.KV/Put", protowire.AppendBytes(protowire.AppendTag(dst, 2, protowire.BytesType), value)
 		},
 	}
-	if l.Duration > 0 {
-		load.Until = began.Add(l.Duration)
-	}
-	calls, err := conn.Run(ctx, load)
-	r.Succeeded = calls - r.Failed
+	_, err = conn.Run(ctx, load)
 	return errors.Join(err, conn.Close())
 }

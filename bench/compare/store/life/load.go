@@ -1,13 +1,12 @@
 package life
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -16,14 +15,13 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/bench/launch"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
-	"sluice/bench/stats"
 )
 
 const (
-	callInterval = time.Millisecond // writes and reads alternate, so there are 500 of each a second
-	callTimeout  = 5 * time.Second
-	inFlightMax  = 6000 // above the calls that are due within one timeout
+	callsPerSecond = 1000 // writes and reads alternate
+	callTimeout    = 5 * time.Second
 	// writeBytesMax limits the writes to leases, events and pods. Secrets and config maps rarely change.
 	writeBytesMax = 9000
 )
@@ -40,16 +38,13 @@ func dial(d *process.Daemon) (*grpc.ClientConn, error) {
 
 // load is an open loop of writes and linearizable reads on random keys.
 type load struct {
-	data   dataset
-	conn   *grpc.ClientConn
-	cancel context.CancelFunc // ends the loop, but not the calls in flight
-	calls  sync.WaitGroup
+	data    dataset
+	conn    *grpc.ClientConn
+	done    chan struct{} // ends the loop, but not the calls in flight
+	running sync.WaitGroup
 
-	mu        sync.Mutex // guards the rest
-	countFrom time.Time  // calls that were due earlier, or while this is zero, are not counted
-	writes    stats.Histogram
-	failed    int
-	firstErr  error
+	countFrom     atomic.Pointer[time.Time] // calls that were due earlier, or while this is nil, are not counted
+	writes, reads loop.Tally
 }
 
 func startLoad(ctx context.Context, data dataset, d *process.Daemon) (*load, error) {
@@ -57,32 +52,20 @@ func startLoad(ctx context.Context, data dataset, d *process.Daemon) (*load, err
 	if err != nil {
 		return nil, err
 	}
-	loop, cancel := context.WithCancel(ctx)
-	l, inFlight := &load{data: data, conn: conn, cancel: cancel}, make(chan struct{}, inFlightMax)
-	l.calls.Go(func() {
-		for i, began := 0, time.Now(); loop.Err() == nil; i++ {
-			due, write := began.Add(time.Duration(i)*callInterval), i%2 == 0
-			time.Sleep(time.Until(due))
-			select {
-			case inFlight <- struct{}{}:
-				l.calls.Go(func() {
-					l.record(due, write, l.call(ctx, due, write))
-					<-inFlight
-				})
-			default:
-				l.record(due, false, errors.New("too many calls in flight"))
-			}
-		}
-	})
+	l := &load{data: data, conn: conn, done: make(chan struct{})}
+	plan := loop.Plan{Rate: callsPerSecond, Done: l.done, Tolerant: true}
+	l.running.Go(func() { _ = plan.Run(ctx, l.call, l.record) }) // it fails only if the caller ends ctx
 	return l, nil
 }
 
-func (l *load) call(ctx context.Context, due time.Time, write bool) error {
-	ctx, cancel := context.WithDeadline(ctx, due.Add(callTimeout))
+func isWrite(c loop.Call) bool { return c.N%2 == 0 }
+
+func (l *load) call(ctx context.Context, c loop.Call) error {
+	ctx, cancel := context.WithDeadline(ctx, c.Due.Add(callTimeout))
 	defer cancel()
 	kv := pb.NewKVClient(l.conn)
 	key, size := object(rand.IntN(l.data.keys))
-	if !write {
+	if !isWrite(c) {
 		resp, err := kv.Range(ctx, &pb.RangeRequest{Key: key})
 		if err == nil && len(resp.Kvs) != 1 {
 			return fmt.Errorf("key %s is missing", key)
@@ -96,32 +79,23 @@ func (l *load) call(ctx context.Context, due time.Time, write bool) error {
 	return err
 }
 
-// record counts a call. A failed write has a latency too.
-func (l *load) record(due time.Time, write bool, err error) {
-	latency := time.Since(due)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.countFrom.IsZero() || due.Before(l.countFrom) {
-		return
-	}
-	if write {
-		l.writes.Record(int64(latency))
-	}
-	if err != nil {
-		l.failed, l.firstErr = l.failed+1, cmp.Or(l.firstErr, err)
+func (l *load) record(o loop.Outcome) {
+	from := l.countFrom.Load()
+	switch {
+	case from == nil || o.Due.Before(*from):
+	case isWrite(o.Call):
+		l.writes.Add(o)
+	default:
+		l.reads.Add(o)
 	}
 }
 
 // count starts counting the calls.
-func (l *load) count() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.countFrom = time.Now()
-}
+func (l *load) count() { l.countFrom.Store(new(time.Now())) }
 
 // stop waits for the calls in flight. The counts are then final.
 func (l *load) stop() {
-	l.cancel()
-	l.calls.Wait()
+	close(l.done)
+	l.running.Wait()
 	_ = l.conn.Close() // all calls have returned
 }

@@ -1,6 +1,7 @@
 package life
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -49,15 +50,16 @@ func (t *trial) measure(ctx context.Context, m measurement) error {
 	if r.Err == nil && m.name != "stop" && exited(t.member) { // the calls that waited can exhaust its memory
 		r.Err = launch.ExitError(t.member)
 	}
-	r.FileBytes, r.MemoryKills, r.FailedCalls = fileBytes(t.member), t.kills()-kills, l.failed
-	r.WriteP99, r.WriteMax = time.Duration(l.writes.Quantile(0.99)), time.Duration(l.writes.Quantile(1))
+	r.FileBytes, r.MemoryKills, r.FailedCalls = fileBytes(t.member), t.kills()-kills, l.writes.Failed+l.reads.Failed
+	r.WriteP99, r.WriteMax = time.Duration(l.writes.Latency.Quantile(0.99)), time.Duration(l.writes.Latency.Quantile(1))
 	if r.FileBytesBefore == 0 { // a restore
 		r.FileBytesBefore = r.FileBytes
 	}
 	r.print(t.out, t.server.Name)
 	t.report(r)
-	if l.firstErr != nil && m.name != "crash" && m.name != "stop" && m.name != "restart" && m.name != "restore" {
-		t.notef("first failed call: %v", l.firstErr)
+	firstErr := cmp.Or(l.writes.FirstErr, l.reads.FirstErr)
+	if firstErr != nil && m.name != "crash" && m.name != "stop" && m.name != "restart" && m.name != "restore" {
+		t.notef("first failed call: %v", firstErr)
 	}
 	return r.Err
 }

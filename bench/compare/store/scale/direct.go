@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/launch"
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
 	"sluice/stages/wire"
 )
@@ -29,7 +30,7 @@ func padding() lean.Load {
 	next := func(_ int, _ time.Time, dst []byte) (string, []byte) {
 		return "/etcdserverpb.KV/DeleteRange", wire.AppendBytesField(dst, 1, []byte("absent"))
 	}
-	return lean.Load{InFlight: 256, Ops: paddingEntries, Next: next}
+	return lean.Load{Plan: loop.Plan{InFlight: 256, Calls: paddingEntries}, Next: next}
 }
 
 // PadLog fills a member's log, so that a new member must receive a snapshot.

@@ -37,7 +37,7 @@ func run(ctx context.Context, address string, loads ...lean.Load) error {
 	}
 	defer func() { _ = conn.Close() }() // all calls have returned
 	for _, load := range loads {
-		if load.Ops == 0 {
+		if load.Calls == 0 {
 			continue
 		}
 		if _, err := conn.Run(ctx, load); err != nil {
@@ -53,7 +53,7 @@ func (s store) grants() lean.Load {
 		id++
 		return "/etcdserverpb.Lease/LeaseGrant", wire.AppendIntField(wire.AppendIntField(dst, 1, leaseTTL), 2, id)
 	}
-	return lean.Load{InFlight: 256, Ops: s.leases, Next: next}
+	return lean.Load{Plan: loop.Plan{InFlight: 256, Calls: s.leases}, Next: next}
 }
 
 // put is one key of the store.
@@ -105,5 +105,5 @@ func (s store) transactions(count int) lean.Load {
 		}
 		return "/etcdserverpb.KV/Txn", dst
 	}
-	return lean.Load{InFlight: 32, Ops: (count + perTxn - 1) / perTxn, Next: next}
+	return lean.Load{Plan: loop.Plan{InFlight: 32, Calls: (count + perTxn - 1) / perTxn}, Next: next}
 }

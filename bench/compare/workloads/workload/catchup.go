@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 )
 
 // W9: watchers that begin in the past.
@@ -21,7 +22,7 @@ func catchUp(s Settings) Family {
 		defer closeAll(conns)
 		n, value := 0, noise(256)
 		_, err = conns[0].Run(ctx, lean.Load{
-			InFlight: 64, Ops: revisions,
+			Plan: loop.Plan{InFlight: 64, Calls: revisions},
 			Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 				n++
 				return methodPut, appendPut(dst, fmt.Appendf(nil, "/catch/%06d/key", n%watchers), value, 0)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -57,7 +58,7 @@ func history(ctx context.Context, m *Member, n int) (last int64, err error) {
 	defer closeAll(conns)
 	value, at := noise(256), 0
 	_, err = conns[0].Run(ctx, lean.Load{
-		InFlight: 16, Ops: max(1, n/100),
+		Plan: loop.Plan{InFlight: 16, Calls: max(1, n/100)},
 		Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 			at += 100
 			return methodTxn, appendPuts(dst, at%10_000, 100, value)

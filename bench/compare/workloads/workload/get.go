@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -78,7 +79,8 @@ func listLoop(q rangeQuery) func(ctx context.Context, m *Member) error {
 			return ended(ctx, err)
 		}
 		defer closeAll(conns)
-		_, err = conns[0].Run(ctx, lean.Load{InFlight: 1, Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
+		plan := loop.Plan{InFlight: 1}
+		_, err = conns[0].Run(ctx, lean.Load{Plan: plan, Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 			return methodRange, q.append(dst)
 		}})
 		return ended(ctx, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 	"sluice/bench/stats"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -28,7 +29,8 @@ func grant(ctx context.Context, m *Member, n int, ttl int64, keys bool) error {
 		at++
 		return methodGrant, appendInt(appendInt(dst, 1, ttl), 2, leaseID(at-1))
 	}
-	if _, err = conns[0].Run(ctx, lean.Load{InFlight: 64, Ops: n, Next: granting}); err != nil || !keys {
+	plan := loop.Plan{InFlight: 64, Calls: n}
+	if _, err = conns[0].Run(ctx, lean.Load{Plan: plan, Next: granting}); err != nil || !keys {
 		return err
 	}
 	at = 0
@@ -36,7 +38,7 @@ func grant(ctx context.Context, m *Member, n int, ttl int64, keys bool) error {
 		at++
 		return methodPut, appendPut(dst, fmt.Appendf(nil, "/leased/%06d", at), []byte("v"), leaseID(at-1))
 	}
-	_, err = conns[0].Run(ctx, lean.Load{InFlight: 64, Ops: n, Next: attaching})
+	_, err = conns[0].Run(ctx, lean.Load{Plan: plan, Next: attaching})
 	return err
 }
 

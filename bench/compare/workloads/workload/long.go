@@ -6,10 +6,10 @@ import (
 	"fmt"
 	goruntime "runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
 )
 
@@ -53,14 +53,14 @@ type latencies struct{ puts, gets Work }
 
 // short loads m with puts and gets, half of the rate each, until done is closed, for s.Duration if nil.
 func (m *Member) short(
-	ctx context.Context, s Settings, rate float64, failed func(error), done <-chan struct{},
+	ctx context.Context, s Settings, rate float64, tolerant bool, done <-chan struct{},
 ) (latencies, error) {
 	puts, gets := shortPuts(4, 4), shortGets(4, 4)
 	var all latencies
 	var errs [2]error
 	var wg sync.WaitGroup
 	for i, t := range []*traffic{&puts, &gets} {
-		t.rate, t.failed, t.done = rate/2, failed, done
+		t.rate, t.tolerant, t.done = rate/2, tolerant, done
 		conns, err := m.lean(ctx, t.conns, nil)
 		if err != nil {
 			return all, err
@@ -94,13 +94,12 @@ func (l long) run(ctx context.Context, m *Member, s Settings, p *peaks) (Sample,
 	if err := pause(ctx, time.Second); err != nil { // until what was written is flushed
 		return nil, err
 	}
-	quiet, err := m.short(ctx, s, rate, nil, nil)
+	quiet, err := m.short(ctx, s, rate, false, nil)
 	if err != nil {
 		return nil, err
 	}
 	process.ResetPeak(m.daemon.PID())
-	var failures atomic.Int64
-	beside, took, err := l.beside(ctx, m, s, rate, func(error) { failures.Add(1) })
+	beside, took, err := l.beside(ctx, m, s, rate)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +109,7 @@ func (l long) run(ctx context.Context, m *Member, s Settings, p *peaks) (Sample,
 	}
 	sample := Sample{
 		Ops: float64(beside.puts.Ops + beside.gets.Ops), Rate: rate, Wall: float64(took.Milliseconds()), Peak: mebi(u.peak),
-		Failures:    float64(failures.Load()),
+		Failures:    float64(beside.puts.Failed + beside.gets.Failed),
 		PutQuiet99:  quantile(quiet.puts.Latency, 0.99),
 		PutBeside99: quantile(beside.puts.Latency, 0.99),
 		PutSlower3:  quantile(beside.puts.Latency, 0.999) / quantile(quiet.puts.Latency, 0.999),
@@ -125,7 +124,7 @@ func (l long) run(ctx context.Context, m *Member, s Settings, p *peaks) (Sample,
 
 // beside runs the work, with the short calls from when it begins until it is over.
 func (l long) beside(
-	ctx context.Context, m *Member, s Settings, rate float64, failed func(error),
+	ctx context.Context, m *Member, s Settings, rate float64,
 ) (short latencies, took time.Duration, err error) {
 	working, stop := context.WithCancel(ctx)
 	defer stop()
@@ -145,7 +144,7 @@ func (l long) beside(
 	if !l.loops {
 		until.Duration, early = time.Hour, done
 	}
-	short, err = m.short(ctx, until, rate, failed, early)
+	short, err = m.short(ctx, until, rate, true, early)
 	stop()
 	<-done
 	return short, took, errors.Join(err, failure)
@@ -171,7 +170,7 @@ func again(method string, msg []byte) func(ctx context.Context, m *Member, begin
 		defer closeAll(conns)
 		begin()
 		next := func(_ int, _ time.Time, dst []byte) (string, []byte) { return method, append(dst, msg...) }
-		_, err = conns[0].Run(ctx, lean.Load{InFlight: 1, Unread: true, Next: next})
+		_, err = conns[0].Run(ctx, lean.Load{Plan: loop.Plan{InFlight: 1}, Unread: true, Next: next})
 		return ended(ctx, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 )
 
 // errBoot is returned for a daemon that ends, or does not answer, after a restart.
@@ -67,7 +68,7 @@ func (m *Member) readOnce(ctx context.Context) error {
 	}
 	defer closeAll(conns)
 	_, err = conns[0].Run(ctx, lean.Load{
-		InFlight: 1, Ops: 1,
+		Plan: loop.Plan{InFlight: 1, Calls: 1},
 		Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 			return methodRange, appendGet(dst, appendKey(nil, 0), false)
 		},

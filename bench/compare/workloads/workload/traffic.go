@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"sluice/bench/load/lean"
+	"sluice/bench/load/loop"
 	"sluice/bench/process"
-	"sluice/bench/stats"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -33,8 +31,8 @@ type traffic struct {
 	stock func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error
 	// done ends the load early once it is closed; nil for never. Lean only.
 	done <-chan struct{}
-	// failed is told of calls that ended otherwise than OK; nil makes the first one end the load. Lean only.
-	failed func(err error)
+	// tolerant keeps the load running after a call has failed. Lean only.
+	tolerant bool
 	// beside runs along until its context ends; nil for none.
 	beside func(ctx context.Context, m *Member) error
 }
@@ -94,41 +92,28 @@ func (t traffic) sample(ctx context.Context, m *Member, s Settings) (Sample, err
 
 // driveLean loads over lean connections, a goroutine for each.
 func (t traffic) driveLean(ctx context.Context, s Settings, conns []*lean.Conn) (Work, error) {
-	work := Work{Latency: &stats.Histogram{}}
-	var mu sync.Mutex // guards work and failed
-	var failed error
-	var wg sync.WaitGroup
+	var tally loop.Tally
 	start := time.Now().Add(time.Millisecond)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for n, c := range conns {
-		wg.Go(func() {
-			caller := t.lean(n, rand.New(rand.NewPCG(uint64(start.UnixNano()), uint64(n))))
-			load := lean.Load{
-				InFlight: share(t.clients, len(conns), n), Next: caller.next, Answer: caller.answer,
-				Until: start.Add(s.Duration), Start: start, Latency: &stats.Histogram{}, Done: t.done, Failed: t.failed,
-			}
-			if s.Ops > 0 {
-				load.Ops = share(s.Ops, len(conns), n)
-			}
-			if t.rate > 0 {
-				load.InFlight = openInFlight / len(conns)
-				load.Interval = time.Duration(float64(len(conns)) / t.rate * 1e9)
-				load.Start = start.Add(time.Duration(float64(n) / t.rate * 1e9))
-			}
-			done, err := c.Run(ctx, load)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil && failed == nil {
-				failed = err
-				cancel()
-			}
-			work.Ops += done
-			work.Latency.Add(load.Latency)
-		})
-	}
-	wg.Wait()
-	return work, failed
+	err := loop.Parallel(ctx, len(conns), len(conns), func(ctx context.Context, n int) error {
+		plan := loop.Plan{
+			InFlight: share(t.clients, len(conns), n), Until: start.Add(s.Duration), Done: t.done, Tolerant: t.tolerant,
+		}
+		if s.Ops > 0 {
+			plan.Calls = share(s.Ops, len(conns), n)
+		}
+		if t.rate > 0 {
+			plan.InFlight, plan.Rate = openInFlight/len(conns), t.rate/float64(len(conns))
+			plan.Start = start.Add(time.Duration(float64(n) / t.rate * 1e9))
+		}
+		caller := t.lean(n, rand.New(rand.NewPCG(uint64(start.UnixNano()), uint64(n))))
+		_, err := conns[n].Run(ctx, lean.Load{Plan: plan, Next: caller.next, Answer: caller.answer, Tally: &tally})
+		return err
+	})
+	return workOf(&tally), err
+}
+
+func workOf(t *loop.Tally) Work {
+	return Work{Ops: t.Succeeded + t.Failed, Failed: t.Failed, Latency: &t.Latency}
 }
 
 // share is the n-th of so many nearly equal parts of a whole, at least 1.
@@ -142,40 +127,20 @@ func share(whole, parts, n int) int {
 
 // driveStock loads through the stock client, a goroutine for each call in flight.
 func (t traffic) driveStock(ctx context.Context, s Settings, clients []*clientv3.Client) (Work, error) {
-	work := Work{Latency: &stats.Histogram{}}
-	var mu sync.Mutex // guards work and failed
-	var failed error
-	var begun atomic.Int64 // by all workers, to stop at s.Ops
-	var wg sync.WaitGroup
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if most := s.OpsPerClient * t.clients; most > 0 && (s.Ops == 0 || s.Ops > most) {
-		s.Ops = most
-	}
 	began := time.Now()
-	for w := range t.clients {
-		wg.Go(func() {
-			g := rand.New(rand.NewPCG(uint64(began.UnixNano()), uint64(w)))
-			var latency stats.Histogram
-			var err error
-			for err == nil && time.Since(began) < s.Duration && (s.Ops == 0 || begun.Add(1) <= int64(s.Ops)) {
-				start := time.Now()
-				if err = t.stock(ctx, clients[w%len(clients)], g); err == nil {
-					latency.Record(int64(time.Since(start)))
-				}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil && failed == nil {
-				failed = err
-				cancel()
-			}
-			work.Ops += latency.Count()
-			work.Latency.Add(&latency)
-		})
+	plan := loop.Plan{InFlight: t.clients, Calls: s.Ops, Until: began.Add(s.Duration)}
+	if most := s.OpsPerClient * t.clients; most > 0 && (s.Ops == 0 || s.Ops > most) {
+		plan.Calls = most
 	}
-	wg.Wait()
-	return work, failed
+	random := make([]*rand.Rand, t.clients)
+	for slot := range random {
+		random[slot] = rand.New(rand.NewPCG(uint64(began.UnixNano()), uint64(slot)))
+	}
+	var tally loop.Tally
+	err := plan.Run(ctx, func(ctx context.Context, c loop.Call) error {
+		return t.stock(ctx, clients[c.Slot%len(clients)], random[c.Slot])
+	}, tally.Add)
+	return workOf(&tally), err
 }
 
 // calls is a caller whose answers need no look beyond their status.
@@ -199,7 +164,7 @@ func fillIn(ctx context.Context, m *Member, first, n, size, batch int) error {
 	defer closeAll(conns)
 	at := first
 	_, err = conns[0].Run(ctx, lean.Load{
-		InFlight: 16, Ops: (n + batch - 1) / batch,
+		Plan: loop.Plan{InFlight: 16, Calls: (n + batch - 1) / batch},
 		Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 			count := min(batch, first+n-at)
 			at += count

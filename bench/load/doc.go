@@ -1,0 +1,8 @@
+// Package load has no code. Its packages send requests to a cluster:
+//
+//   - loop decides when each call is sent, and how it is timed and counted. All the others use it.
+//   - lean is a gRPC client that costs a tenth of etcd's.
+//   - puts is plain puts or gets over lean, with or without watchers.
+//   - builtin has the workloads of sluice bench, over etcd's client.
+//   - fleet models a Kubernetes cluster.
+package load
