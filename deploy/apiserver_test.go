@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -46,7 +47,7 @@ func TestKubeAPIServerAcceptsManifest(t *testing.T) {
 
 func startAPIServer(t *testing.T, dir string, flags ...string) *process.APIServer {
 	t.Helper()
-	program, err := process.KubeAPIServer()
+	program, err := programs.KubeAPIServer()
 	if err != nil {
 		need.SkipMissing(t, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 )
 
 // controlPlane is a real API server, controller-manager and scheduler. Each scenario has its own namespace and nodes.
@@ -24,7 +25,7 @@ func startControlPlane(t *testing.T) controlPlane {
 	dir := t.TempDir()
 	api := startAPIServer(t, dir,
 		"--enable-admission-plugins=PodNodeSelector", "--disable-admission-plugins=TaintNodesByCondition")
-	apiServer, err := process.KubeAPIServer()
+	apiServer, err := programs.KubeAPIServer()
 	must(t, err)
 	start := func(name, variable string, flags ...string) {
 		program := cmp.Or(os.Getenv(variable), filepath.Join(filepath.Dir(apiServer), name))

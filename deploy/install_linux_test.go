@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/server/config"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
@@ -26,7 +26,7 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	longtest.Only(t)
 	needTools(t, "bash", "tar")
 	etcdctl := need.Oracle(t).Etcdctl
-	jaeger, err := process.JaegerProgram()
+	jaegerPath, err := jaeger.Program()
 	if err != nil {
 		need.SkipMissing(t, err)
 	}
@@ -59,7 +59,7 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			wantText(t, "--version", run(t, bin, nil, "./sluice", "--version"),
 				"etcd Version: "+config.Version+"\nGit SHA: sluice-"+config.Own+"+"+commit+"\n")
-			followReadme(t, bin, jaeger, "../README.md")
+			followReadme(t, bin, jaegerPath, "../README.md")
 		})
 	}
 }
@@ -68,7 +68,7 @@ func TestReleasedReadmeStillWorks(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	needTools(t, "bash")
-	jaeger, err := process.JaegerProgram()
+	jaegerPath, err := jaeger.Program()
 	if err != nil {
 		need.SkipMissing(t, err)
 	}
@@ -78,7 +78,7 @@ func TestReleasedReadmeStillWorks(t *testing.T) {
 	install := strings.Replace(shellBlock.FindStringSubmatch(readme)[1], "URL", url, 1)
 	run(t, home, append([]string{"GOBIN=" + bin}, buildEnviron...), "bash", "-ec", install)
 	write(t, filepath.Join(home, "README.md"), readme)
-	followReadme(t, bin, jaeger, filepath.Join(home, "README.md"))
+	followReadme(t, bin, jaegerPath, filepath.Join(home, "README.md"))
 }
 
 var archivePrograms = []string{"sluice", "etcdctl", "etcdutl"}

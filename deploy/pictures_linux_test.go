@@ -15,23 +15,24 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/need"
 )
 
 // .ci/pictures runs this test.
 func TestReadmeYieldsItsPictures(t *testing.T) {
 	needTools(t, "bash", "chromium")
-	jaeger, err := process.JaegerProgram()
+	jaegerPath, err := jaeger.Program()
 	testkit.Check(t, err)
 	bin := t.TempDir()
 	testkit.Check(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
 	testkit.Check(t, os.Symlink(need.Oracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
 	if *pictures == "" {
-		followReadme(t, bin, jaeger, "../README.md", busyVariable+"=1")
+		followReadme(t, bin, jaegerPath, "../README.md", busyVariable+"=1")
 	} else {
-		followReadme(t, bin, jaeger, "../README.md")
+		followReadme(t, bin, jaegerPath, "../README.md")
 	}
 }
 
@@ -43,17 +44,17 @@ func TestTracingPageYieldsItsPicture(t *testing.T) {
 		return
 	}
 	if os.Getenv(binVariable) == "" {
-		jaeger, err := process.JaegerProgram()
+		jaegerPath, err := jaeger.Program()
 		testkit.Check(t, err)
 		bin := t.TempDir()
 		testkit.Check(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
-		testkit.Check(t, os.Symlink(jaeger, filepath.Join(bin, "jaeger")))
+		testkit.Check(t, os.Symlink(jaegerPath, filepath.Join(bin, "jaeger")))
 		link(t, bin, "prometheus")
 		runAsUser(t, t.Name(), bin, nil)
 		return
 	}
 	u := newUser(t)
-	testkit.Check(t, os.Symlink(filepath.Join(process.Root(), "deploy"), filepath.Join(u.home, "deploy")))
+	testkit.Check(t, os.Symlink(filepath.Join(programs.Root(), "deploy"), filepath.Join(u.home, "deploy")))
 	block := commandsUnder(t, "tracing.md", "Compare the stages over a load", 1)[0]
 	for command := range strings.SplitSeq(strings.TrimSpace(block), "\n") {
 		switch {

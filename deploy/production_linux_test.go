@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/s3"
 )
 
 const productionPage = "../docs/production.md"
@@ -55,7 +55,7 @@ func newSite(t *testing.T) *site {
 	uid := strconv.Itoa(os.Getuid())
 	s.replaced = append(s.replaced, "10.0.0.1", "127.0.0.1", "10.0.0.2", "127.0.0.1", "10.0.0.3", "127.0.0.1",
 		"localhost:9093", need.Address(t),
-		"YOUR_KEY_ID", process.S3AccessKey, "YOUR_SECRET", process.S3SecretKey,
+		"YOUR_KEY_ID", s3.AccessKey, "YOUR_SECRET", s3.SecretKey,
 		"chown -R sluice", "chown -R "+uid, "chown prometheus", "chown "+uid)
 	return s
 }

@@ -20,8 +20,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sluice/bench/process"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/need"
 )
 
@@ -340,10 +340,10 @@ func jaegerHasPutOnAllMembers() bool {
 // wantSyncAfterTheResponse checks in Jaeger that the README's put has not waited for the disk of m1.
 func wantSyncAfterTheResponse(t *testing.T) {
 	t.Helper()
-	jaeger := process.Jaeger{Query: jaegerPage}
+	collector := jaeger.Server{Query: jaegerPage}
 	id, responded, synced := greetingInJaeger(t), time.Time{}, time.Time{}
 	eventually(t, func() bool {
-		spans, err := jaeger.Details(t.Context(), id)
+		spans, err := collector.Details(t.Context(), id)
 		must(t, err)
 		for _, span := range spans {
 			end := span.Start.Add(span.Took)

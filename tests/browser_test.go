@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/external"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -23,7 +23,7 @@ func TestPageInBrowser(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 7*time.Minute)
 	defer cancel()
 	test := exec.CommandContext(ctx, "go", "test", "-count=1", "-timeout=6m", "-v", "./...")
-	test.Dir = filepath.Join(process.Root(), "tests", "browser")
+	test.Dir = filepath.Join(programs.Root(), "tests", "browser")
 	out, err := test.CombinedOutput()
 	if err != nil {
 		t.Fatalf("go test in %s: %v\n%s", test.Dir, err, out)

@@ -1,6 +1,6 @@
 // Package tests holds the suites that need whole members, one in each directory. Their package comments describe them.
 //
-// go doc -all ./bench/process names the variables that select other builds of the programs that they run.
+// Variables select other builds of the programs that they run: see bench/programs, and need, jaeger and s3 in testkit.
 //
 // # Skips
 //

@@ -4,8 +4,8 @@ import (
 	"os/exec"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
@@ -15,9 +15,9 @@ func TestProgramsOfTheLongFormBuild(t *testing.T) {
 	longtest.Only(t)
 	etcd := need.Oracle(t)
 	kubeadm, apiServer := need.Kubeadm(t)
-	jaeger, err := process.JaegerProgram()
+	jaegerPath, err := jaeger.Program()
 	testkit.Check(t, err)
-	for _, path := range append(need.Releases(t), etcd.Etcd, etcd.Etcdctl, etcd.Etcdutl, kubeadm, apiServer, jaeger,
+	for _, path := range append(need.Releases(t), etcd.Etcd, etcd.Etcdctl, etcd.Etcdutl, kubeadm, apiServer, jaegerPath,
 		need.Older(t, "3.5").Etcd, need.Older(t, "3.6").Etcd, need.ConfigParser(t), need.H2spec(t),
 	) {
 		if _, err := exec.LookPath(path); err != nil {

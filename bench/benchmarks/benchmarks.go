@@ -18,7 +18,7 @@ import (
 	"sluice/bench/compare/store/scale"
 	"sluice/bench/compare/workloads"
 	"sluice/bench/diagnoses"
-	"sluice/bench/process"
+	"sluice/bench/programs"
 )
 
 var commands = []host.Command{
@@ -31,9 +31,10 @@ var commands = []host.Command{
 
 // Main runs a command line, and returns the exit status.
 func Main(args []string) int {
-	defer process.CleanUp()
+	defer programs.CleanUp()
 	h := host.Host{
-		Bench: "bench", Local: "bench local", Stdout: os.Stdout, Stderr: os.Stderr, Program: sluice, Commands: commands,
+		Bench: "bench", Local: "bench local", Stdout: os.Stdout, Stderr: os.Stderr,
+		Program: sluice, Etcd: programs.Etcd, Commands: commands,
 	}
 	return command.Run("bench", h, command.Dispatch, args)
 }
@@ -50,7 +51,7 @@ func runCompare(ctx context.Context, h host.Host, args []string) error {
 
 // sluice returns the program to measure: SLUICE_PROGRAM, a build of the source, or else an installed one.
 func sluice() (string, error) {
-	if program, err := process.Sluice(); !errors.Is(err, process.ErrNoSource) {
+	if program, err := programs.Sluice(); !errors.Is(err, programs.ErrNoSource) {
 		return program, err
 	}
 	if self, err := os.Executable(); err == nil {

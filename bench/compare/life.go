@@ -10,8 +10,8 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/compare/store/life"
-	"sluice/bench/launch"
 	"sluice/bench/load/fleet"
+	"sluice/bench/programs"
 	"sluice/bench/report/saved"
 )
 
@@ -65,7 +65,7 @@ func (c *comparison) life(ctx context.Context, o lifeOptions) error {
 	}
 	servers, err := c.servers()
 	if err == nil && (!c.alone || !slices.Contains(o.Skipped, "etcd-opens")) {
-		o.Etcd, err = launch.Etcd(c.Host)
+		o.Etcd, err = programs.Oracle()
 	}
 	if err != nil {
 		return err

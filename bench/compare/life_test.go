@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"sluice/bench/command/host"
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
@@ -17,9 +17,10 @@ func TestATinyStoreLivesThroughEveryStep(t *testing.T) {
 	longtest.Only(t)
 	need.Oracle(t)
 	need.Sluice(t)
-	t.Cleanup(process.CleanUp)
+	t.Cleanup(programs.CleanUp)
 	var out strings.Builder
-	dir, h := t.TempDir(), host.Host{Stdout: &out, Stderr: io.Discard, Program: process.Sluice}
+	dir := t.TempDir()
+	h := host.Host{Stdout: &out, Stderr: io.Discard, Program: programs.Sluice, Etcd: programs.Etcd}
 	if err := Compare(t.Context(), h, []string{"store", "--life", "--keys=1000", "--dir=" + dir}); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
-	"sluice/bench/launch"
+	"sluice/bench/programs"
 )
 
 const usage = `Usage: %s diagnoses [flags]
@@ -32,7 +32,7 @@ func Command(ctx context.Context, h host.Host, args []string) error {
 		return flags.Invalid(errors.New("--trials must be at least 1"))
 	}
 	program, errSluice := h.Program()
-	tools, errTools := launch.Etcd(h)
+	tools, errTools := programs.Oracle()
 	program, errPath := filepath.Abs(program)
 	if err := errors.Join(errSluice, errTools, errPath); err != nil {
 		return err

@@ -3,7 +3,6 @@ package launch
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strings"
 	"time"
@@ -27,19 +26,8 @@ func Servers(h host.Host, sluiceFlags []string, alone bool) ([]Server, error) {
 	if err != nil || alone {
 		return servers, err
 	}
-	tools, err := Etcd(h)
-	return append(servers, Server{Name: "etcd", Program: tools.Etcd}), err
-}
-
-// Etcd returns etcd's programs, and builds them on first use.
-func Etcd(h host.Host) (process.Tools, error) {
-	tools, err := process.Oracle()
-	if errors.Is(err, process.ErrNoSource) {
-		err = fmt.Errorf("this command builds etcd, which needs Sluice's source and Go\n"+
-			"Use 'go run ./bench' in a checkout, or set SLUICE_ETCD to a directory that contains etcd, etcdctl and "+
-			"etcdutl. To measure an etcd cluster that is already running, use '%s --endpoints URLS'", h.Bench)
-	}
-	return tools, err
+	etcd, err := h.Etcd()
+	return append(servers, Server{Name: "etcd", Program: etcd}), err
 }
 
 // Address returns the host and port of a member.

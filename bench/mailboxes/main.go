@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
@@ -31,7 +31,8 @@ func main() {
 	verbose := flag.Bool("v", false, "print every run with its advice")
 	flag.Parse()
 	flags.Main("mailboxes", func(ctx context.Context) error {
-		program, err := process.Sluice()
+		defer programs.CleanUp()
+		program, err := programs.Sluice()
 		if err != nil {
 			return err
 		}

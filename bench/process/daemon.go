@@ -250,22 +250,6 @@ func (d *Daemon) Connect() (*clientv3.Client, error) {
 	return c, nil
 }
 
-// Etcdctl runs the stock command-line client against the daemon and returns what it printed.
-func (d *Daemon) Etcdctl(ctx context.Context, stdin string, args ...string) (string, error) {
-	t, err := Oracle()
-	if err != nil {
-		return "", err
-	}
-	endpoint := "--endpoints=" + strings.TrimPrefix(d.Client, "http://")
-	cmd := exec.CommandContext(ctx, t.Etcdctl, append([]string{endpoint}, args...)...)
-	cmd.Stdin = strings.NewReader(stdin)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return string(out), fmt.Errorf("etcdctl %s: %w: %s", strings.Join(args, " "), err, out)
-	}
-	return string(out), nil
-}
-
 // logBuffer keeps the end of what a daemon wrote.
 type logBuffer struct {
 	mu  sync.Mutex // guards buf: written by the process's copier, read by tests

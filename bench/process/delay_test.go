@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	process.CleanUp()
+	programs.CleanUp()
 	os.Exit(code)
 }
 

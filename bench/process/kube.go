@@ -15,25 +15,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"sluice/internal/ports"
 )
-
-// kubeVersion is what the program says it is.
-const kubeVersion = "1.37.2"
-
-var kube = sync.OnceValues(foreign{
-	env: "SLUICE_KUBE_APISERVER", name: "kube-apiserver", folder: "sluice-kube", version: kubeVersion,
-	module: "kube", pkg: "k8s.io/kubernetes/cmd/kube-apiserver",
-	ldflags: "-s -w -X k8s.io/component-base/version.gitVersion=v" + kubeVersion,
-}.build)
-
-// KubeAPIServer returns the program kube-apiserver, building it from the module in tests/tools/kube into the user's
-// cache folder the first time, which takes minutes. An environment variable SLUICE_KUBE_APISERVER names a
-// program to take instead.
-func KubeAPIServer() (string, error) { return kube() }
 
 // APIServer is a running kube-apiserver whose only store is one daemon.
 type APIServer struct {

@@ -106,3 +106,14 @@ func (s Spec) Gates() (capacity, bytes, batch string) {
 	}
 	return s.Capacity, s.Bytes, s.Batch
 }
+
+// Names returns the names of the daemon's mailboxes, as in --mailbox-NAME.
+func Names() []string {
+	var names []string
+	for box := range All() {
+		if name, ok := strings.CutPrefix(box.Capacity, "mailbox-"); ok && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

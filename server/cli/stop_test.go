@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	reference "sluice/bench/process"
+	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/wait"
@@ -233,7 +233,7 @@ func (p *process) severe() (messages []string) {
 // writes survive, and the next start is clean.
 func TestSignalUnderLoad(t *testing.T) {
 	slow.Test(t)
-	for name, args := range map[string][]string{"default": nil, "size 1": reference.TinyMailboxes()} {
+	for name, args := range map[string][]string{"default": nil, "size 1": testkit.TinyMailboxes()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()

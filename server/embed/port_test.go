@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/server/embed"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/external"
@@ -58,8 +58,8 @@ func TestProgramRunsBothSluiceAndEtcd(t *testing.T) {
 		}
 		return string(out)
 	}
-	oracle := filepath.Join(process.Root(), "bench", "oracle")
-	run("go", "work", "init", process.Root(), oracle)
+	oracle := filepath.Join(programs.Root(), "bench", "oracle")
+	run("go", "work", "init", programs.Root(), oracle)
 	run("go", "build", "-ldflags=-s -w", "-o", dir, filepath.Join(oracle, "testdata", "both"))
 	if got := run(filepath.Join(dir, "both"), dir); got != "sluice etcd\n" {
 		t.Errorf("the program took the locks %q, want sluice and etcd", got)

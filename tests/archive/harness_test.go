@@ -20,11 +20,12 @@ import (
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/s3"
 	"sluice/tests/testkit/wait"
 )
 
 const (
-	archiveURL  = "s3://" + process.S3Bucket + "/prod"
+	archiveURL  = "s3://" + s3.Bucket + "/prod"
 	password    = "secret" // of every user
 	waitTimeout = wait.Limit
 )
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 // world is an S3 server and a cluster that archives to it.
 type world struct {
 	*testing.T
-	s3       *process.S3
+	s3       *s3.Server
 	cluster  *process.Cluster
 	identity []string // the flag for the private key, if the archive is encrypted
 	scratch  string   // the TMPDIR of subcommands

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 )
 
@@ -27,7 +27,7 @@ var mayBeEmpty = []string{
 
 // checkDashboard sends every panel's queries to Prometheus. Each must be valid, and return data unless it may be empty.
 func (l *lab) checkDashboard(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(process.Root(), "deploy/grafana/dashboards/sluice-stages.json"))
+	text, err := os.ReadFile(filepath.Join(programs.Root(), "deploy/grafana/dashboards/sluice-stages.json"))
 	testkit.Check(t, err)
 	var dashboard struct {
 		Panels []struct {

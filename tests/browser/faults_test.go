@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
@@ -526,7 +527,7 @@ func advanceClock(t *testing.T, l *lab) func() {
 
 // restartPatched restarts the last member with a program in which one piece of a source file is replaced.
 func (l *lab) restartPatched(t *testing.T, file, old, replacement string) func() {
-	original := filepath.Join(process.Root(), file)
+	original := filepath.Join(programs.Root(), file)
 	source, err := os.ReadFile(original)
 	testkit.Check(t, err)
 	before, after, ok := strings.Cut(string(source), old)
@@ -535,7 +536,7 @@ func (l *lab) restartPatched(t *testing.T, file, old, replacement string) func()
 	}
 	write(t, l.path("patched.go"), before+replacement+after)
 	write(t, l.path("overlay.json"), fmt.Sprintf(`{"Replace": {%q: %q}}`, original, l.path("patched.go")))
-	build := exec.CommandContext(t.Context(), "go", "build", "-C", process.Root(), "-overlay", l.path("overlay.json"),
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", programs.Root(), "-overlay", l.path("overlay.json"),
 		"-o", l.path("patched"), "./server/cmd/sluice")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

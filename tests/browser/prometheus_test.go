@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )
@@ -24,7 +25,7 @@ type prometheus struct{ url string }
 // shortAlerts returns the shipped alerts without their delays and with windows of three seconds, so that they follow a
 // fault at once. deploy/alerts_test.yaml tests the real times.
 func shortAlerts(t *testing.T) string {
-	text, err := os.ReadFile(filepath.Join(process.Root(), "deploy", "alerts.yaml"))
+	text, err := os.ReadFile(filepath.Join(programs.Root(), "deploy", "alerts.yaml"))
 	testkit.Check(t, err)
 	text = regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(text, nil)
 	return regexp.MustCompile(`(\[|offset )\d+[mh]\b`).ReplaceAllString(string(text), "${1}3s")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )
@@ -39,7 +39,7 @@ func benchReport(t *testing.T, args string) string {
 }
 
 func TestReportsFitTheScreen(t *testing.T) {
-	earlier := filepath.Join(process.Root(), "bench/command/testdata/stages.json")
+	earlier := filepath.Join(programs.Root(), "bench/command/testdata/stages.json")
 	b := open(t, "about:blank")
 	for _, c := range []struct{ name, args, want string }{
 		{"one", "--workload put,get,watch --ops 300 --keys 100 --against " + earlier, "put against 20"},
@@ -73,7 +73,7 @@ func TestReportsFitTheScreen(t *testing.T) {
 func TestReportHasTheColoursOfThePipelinePage(t *testing.T) {
 	b := open(t, benchReport(t, "--ops 64"))
 	style := eval[string](t, b, `document.querySelector("style").textContent`)
-	pipeline, err := os.ReadFile(filepath.Join(process.Root(), "server/diagnosis/statuspage/page/page.css"))
+	pipeline, err := os.ReadFile(filepath.Join(programs.Root(), "server/diagnosis/statuspage/page/page.css"))
 	testkit.Check(t, err)
 	for _, rule := range strings.Split(string(pipeline), ";") {
 		rule = strings.TrimSpace(rule)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 )
 
@@ -172,7 +173,7 @@ func TestEverythingThatCanFailHasARow(t *testing.T) {
 	for _, s := range testkit.PathSettings() {
 		subjects = append(subjects, "--"+s.Name)
 	}
-	text, err := os.ReadFile(filepath.Join(process.Root(), "bench/outage/internal/schedule/schedule.go"))
+	text, err := os.ReadFile(filepath.Join(programs.Root(), "tests/outage/internal/schedule/schedule.go"))
 	testkit.Check(t, err)
 	for _, match := range regexp.MustCompile(`Fault = "([\w-]+)"`).FindAllStringSubmatch(string(text), -1) {
 		subjects = append(subjects, "outage:"+match[1])

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -251,13 +252,13 @@ func TestBC76(t *testing.T) {
 	t.Parallel()
 	need.Oracle(t)
 	s := serve(t)
-	if out, err := s.Etcdctl(t.Context(), "", "endpoint", "health"); err != nil || !strings.Contains(out, "is healthy") {
+	if out, err := testkit.Etcdctl(t.Context(), s.Daemon, "endpoint", "health"); err != nil || !strings.Contains(out, "is healthy") {
 		t.Fatalf("%s %v", out, err)
 	}
 	if _, err := s.maint.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := s.Etcdctl(t.Context(), "", "endpoint", "health"); err == nil || !strings.Contains(out, "is unhealthy") {
+	if out, err := testkit.Etcdctl(t.Context(), s.Daemon, "endpoint", "health"); err == nil || !strings.Contains(out, "is unhealthy") {
 		t.Errorf("with an alarm: %s %v", out, err)
 	}
 }

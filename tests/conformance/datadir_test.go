@@ -18,6 +18,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/programs"
 	"sluice/tests/testkit/need"
 )
 
@@ -167,7 +168,7 @@ func TestEtcdutl(t *testing.T) {
 	ctx := within(t, 3*time.Minute)
 	want := read(t, d)
 	snapshot := filepath.Join(t.TempDir(), "snapshot.db")
-	if out, err := d.Etcdctl(ctx, "", "snapshot", "save", snapshot); err != nil {
+	if out, err := testkit.Etcdctl(ctx, d, "snapshot", "save", snapshot); err != nil {
 		t.Fatal(err, out)
 	}
 	status := run(ctx, t, tool.Etcdutl, "snapshot", "status", snapshot)
@@ -209,7 +210,7 @@ func TestEtcdutl(t *testing.T) {
 	})
 }
 
-func restored(t *testing.T, tool process.Tools, snapshot string, flags ...string) *process.Daemon {
+func restored(t *testing.T, tool programs.Tools, snapshot string, flags ...string) *process.Daemon {
 	t.Helper()
 	d := sluice(t)
 	args := append([]string{

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/server/cli/tune"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -38,7 +39,7 @@ type kubeRun struct {
 // kill -9 of the store and of the server, compaction. Each step builds on those before it.
 func TestKubeAPIServer(t *testing.T) {
 	t.Parallel()
-	program, err := process.KubeAPIServer()
+	program, err := programs.KubeAPIServer()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -245,7 +245,7 @@ func TestRestoredMemberUsesPreparedDirectories(t *testing.T) {
 	tools, source := need.Oracle(t), serve(t, quickElections()...)
 	source.put(t, "old", "v")
 	backup := filepath.Join(t.TempDir(), "backup")
-	if _, err := source.Etcdctl(within(t, time.Minute), "", "snapshot", "save", backup); err != nil {
+	if _, err := testkit.Etcdctl(within(t, time.Minute), source.Daemon, "snapshot", "save", backup); err != nil {
 		t.Fatal(err)
 	}
 	for name, l := range layouts() {

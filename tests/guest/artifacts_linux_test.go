@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/internal/releases"
 )
 
@@ -68,7 +68,7 @@ var previousDir = sync.OnceValues(func() (string, error) {
 		git clone -q --no-checkout "$1" clone
 		git -C clone checkout -q "$2"
 		go run -C clone ./deploy/release -arch amd64 -out "$PWD"
-		rm -rf clone`, process.Root(), releases.Latest().Commit)
+		rm -rf clone`, programs.Root(), releases.Latest().Commit)
 })
 
 // builds is the directory of buildDir, once it exists.
@@ -79,7 +79,7 @@ var buildDir = sync.OnceValues(func() (_ string, err error) {
 	if builds, err = os.MkdirTemp("", "sluice-guest-"); err != nil {
 		return "", err
 	}
-	return builds, host(process.Root(), `
+	return builds, host(programs.Root(), `
 		if [ -n "$2" ]; then cp -r "$2/." "$1/dist"; else go run ./deploy/release -out "$1/dist"; fi
 		CGO_ENABLED=0 GOARCH=amd64 GOAMD64=v1 go build -o "$1/load" ./tests/guest/internal/load
 		cd "$1/dist"

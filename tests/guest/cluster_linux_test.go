@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )
@@ -102,7 +103,7 @@ func (c *cluster) startControlPlane(t *testing.T) *process.APIServer {
 	return api
 }
 
-func helmPrelude() string { return filepath.Join(process.Root(), "tests/guest/testdata/helm.sh") }
+func helmPrelude() string { return filepath.Join(programs.Root(), "tests/guest/testdata/helm.sh") }
 
 // shell runs a script on the host after testdata/helm.sh. Its environment names no other cluster.
 func (c *cluster) shell(script string) ([]byte, error) {
@@ -110,7 +111,7 @@ func (c *cluster) shell(script string) ([]byte, error) {
 	cmd.Dir = c.dir
 	cmd.Env = []string{
 		"PATH=" + c.bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "KUBECONFIG=" + filepath.Join(c.dir, "kubeconfig"),
-		"CHART=" + filepath.Join(process.Root(), "deploy/chart"),
+		"CHART=" + filepath.Join(programs.Root(), "deploy/chart"),
 		"BASH_ENV=" + helmPrelude(),
 	}
 	return cmd.CombinedOutput()

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 )
 
 // section names the text between a heading of the manual and the next, and how many sh blocks it has.
@@ -32,7 +32,7 @@ type step struct{ name, script string }
 
 func (s section) text(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(process.Root(), "docs", s.page))
+	page, err := os.ReadFile(filepath.Join(programs.Root(), "docs", s.page))
 	must(t, err)
 	_, text, _ := strings.Cut(string(page), "## "+s.heading+"\n")
 	text, _, _ = strings.Cut(text, "\n##")

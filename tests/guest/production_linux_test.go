@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/tests/testkit/s3"
 )
 
 // threeMachines makes one guest stand in for three. m1 has the package's unit. m2 and m3 have copies of it, with their
@@ -43,7 +43,7 @@ func onMember(n int, commands string) string {
 
 func needRclone(t *testing.T) string {
 	t.Helper()
-	program, err := process.Rclone()
+	program, err := s3.Rclone()
 	must(t, err)
 	return program
 }

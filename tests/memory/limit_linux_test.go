@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
@@ -21,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	process.CleanUp()
+	programs.CleanUp()
 	os.Exit(code)
 }
 

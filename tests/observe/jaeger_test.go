@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/longtest"
 )
 
@@ -46,20 +47,20 @@ func keyFiles(t *testing.T) (certFile, keyFile string) {
 // jaegerCluster is a cluster that is set up as docs/tracing.md describes, and the Jaeger that it exports to over TLS.
 type jaegerCluster struct {
 	*cluster
-	jaeger    *process.Jaeger
+	jaeger    *jaeger.Server
 	leader    *process.Daemon
 	followers []*process.Daemon
 }
 
 func startWithJaeger(t *testing.T) *jaegerCluster {
 	t.Helper()
-	program, err := process.JaegerProgram()
+	program, err := jaeger.Program()
 	if err != nil {
 		t.Fatal(err)
 	}
 	certFile, keyFile := keyFiles(t)
 	const secure = "--set=receivers.otlp.protocols.grpc.tls."
-	j, err := process.StartJaeger(t.Context(), program, secure+"cert_file="+certFile, secure+"key_file="+keyFile)
+	j, err := jaeger.Start(t.Context(), program, secure+"cert_file="+certFile, secure+"key_file="+keyFile)
 	if err != nil {
 		t.Fatal(err)
 	}

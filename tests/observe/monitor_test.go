@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
@@ -25,20 +27,20 @@ import (
 type monitoring struct{ collector, query, spanMetrics, prometheus string }
 
 func startMonitoring(t *testing.T) monitoring {
-	program, err := process.JaegerProgram()
+	program, err := jaeger.Program()
 	testkit.Check(t, err)
 	m := monitoring{need.Address(t), need.Address(t), need.Address(t), need.Address(t)}
-	jaeger := process.Command(program, []string{
-		"--config=" + filepath.Join(process.Root(), "deploy", "jaeger.yaml"),
+	collector := process.Command(program, []string{
+		"--config=" + filepath.Join(programs.Root(), "deploy", "jaeger.yaml"),
 		"--set=receivers.otlp.protocols.grpc.endpoint=" + m.collector,
 		"--set=receivers.otlp.protocols.http.endpoint=" + need.Address(t),
 		"--set=extensions.jaeger_query.http.endpoint=" + m.query,
 		"--set=extensions.jaeger_query.grpc.endpoint=" + need.Address(t),
 		"--set=exporters.prometheus.endpoint=" + m.spanMetrics, "--set=connectors.spanmetrics.metrics_flush_interval=1s",
 	}, "http://"+m.query)
-	jaeger.Env = []string{"OTEL_TRACES_SAMPLER=always_off", "PROMETHEUS_URL=http://" + m.prometheus}
-	testkit.Check(t, jaeger.Spawn())
-	t.Cleanup(jaeger.Kill)
+	collector.Env = []string{"OTEL_TRACES_SAMPLER=always_off", "PROMETHEUS_URL=http://" + m.prometheus}
+	testkit.Check(t, collector.Spawn())
+	t.Cleanup(collector.Kill)
 	wait.Until(t, func(ctx context.Context) error {
 		_, err := getJSON[struct{}](ctx, m.query+"/api/services")
 		return err

@@ -46,7 +46,7 @@ func TestNobodyIsPromotedWhoCannotDialTheLeader(t *testing.T) {
 	awaitFinding(t, "the cluster has stored "+stale, "--data-dir", first.Dir)
 	command := fmt.Sprintf("member update %x --peer-urls=%s", ids[0], first.Peer)
 	awaitFinding(t, command, "--data-dir", first.Dir)
-	check(t, errOf(first.Etcdctl(bounded(t), "", strings.Fields(command)...)))
+	check(t, errOf(testkit.Etcdctl(bounded(t), first, strings.Fields(command)...)))
 	awaitVoters(t, "", all...)
 }
 

@@ -19,6 +19,7 @@ import (
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/s3"
 )
 
 const latest = "--initial-restore=latest"
@@ -45,14 +46,14 @@ func archiveKey(t *testing.T) (recipient, identity string) {
 
 func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 	t.Parallel()
-	s3, ca := need.S3(t), pki.NewCA(t, "ca")
-	url, endpoint := "s3://"+process.S3Bucket+"/cluster", "--archive-endpoint="+s3.Endpoint
+	server, ca := need.S3(t), pki.NewCA(t, "ca")
+	url, endpoint := "s3://"+s3.Bucket+"/cluster", "--archive-endpoint="+server.Endpoint
 	recipient, identity := archiveKey(t)
 	all := autoMembers(t, 3, latest, "--archive-url="+url, endpoint, recipient, identity)
 	requireClientCertificates(t, ca, all)
 	requirePeerCertificates(t, ca, all)
 	for _, d := range all {
-		d.Env = s3.Env()
+		d.Env = server.Env()
 	}
 	spawnAll(t, all...)
 	awaitVoters(t, "", all...)
@@ -78,12 +79,12 @@ func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 		awaitArchiveEnd(t, all[0], revision, url, endpoint)
 		loseDisks(t, all...)
 		if loss == 1 {
-			s3.Kill()
+			server.Kill()
 		}
 		spawnAll(t, all...)
 		if loss == 1 {
 			awaitReadyz(t, all[2], "waits to restore the latest state: list "+url)
-			check(t, s3.Start(t.Context()))
+			check(t, server.Start(t.Context()))
 		}
 
 		awaitVoters(t, "root", all...)
@@ -224,7 +225,7 @@ func TestWhichPasswordARestoredRootHas(t *testing.T) {
 			}
 			loseDisks(t, d)
 			testkit.Start(t, d)
-			check(t, errOf(d.Etcdctl(bounded(t), "", "--dial-timeout=1m", "--user=root:"+row.want, "user", "list")))
+			check(t, errOf(testkit.Etcdctl(bounded(t), d, "--dial-timeout=1m", "--user=root:"+row.want, "user", "list")))
 			if _, err := connect(t, "", d).Get(bounded(t), "kept"); err == nil {
 				t.Error("a client without a user can read")
 			}

@@ -13,6 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/s3"
 	"sluice/tests/testkit/s3dir"
 )
 
@@ -85,23 +86,23 @@ func TestEmptyMembersWaitBesideTheirSavedState(t *testing.T) {
 
 func TestEmptyMembersWaitUntilTheirStoreResponds(t *testing.T) {
 	t.Parallel()
-	s3 := s3dir.Start(t, t.TempDir())
-	s3.Set(s3dir.Faults{Delay: time.Hour})
+	server := s3dir.Start(t, t.TempDir())
+	server.Set(s3dir.Faults{Delay: time.Hour})
 	all := autoMembers(t, 2)
-	all[1].Extra, all[1].Env = slices.Concat(all[1].Extra, s3.Flags()), s3dir.Env()
+	all[1].Extra, all[1].Env = slices.Concat(all[1].Extra, server.Flags()), s3dir.Env()
 	spawnAll(t, all...)
 	awaitChoices(t, all[0], "m2 has not listed its archive")
 }
 
 func TestEmptyMemberWaitsWhileItsStoreIsUnreachable(t *testing.T) {
 	t.Parallel()
-	s3 := need.S3(t)
-	d := autoMembers(t, 1, "--archive-url=s3://"+process.S3Bucket+"/cluster", "--archive-endpoint="+s3.Endpoint)[0]
-	d.Env = s3.Env()
-	s3.Kill()
+	server := need.S3(t)
+	d := autoMembers(t, 1, "--archive-url=s3://"+s3.Bucket+"/cluster", "--archive-endpoint="+server.Endpoint)[0]
+	d.Env = server.Env()
+	server.Kill()
 	spawnAll(t, d)
 	awaitChoices(t, d, "m1 cannot list its archive")
-	check(t, s3.Start(t.Context()))
+	check(t, server.Start(t.Context()))
 	awaitNotice(t, d, "founded an empty cluster")
 }
 

@@ -261,7 +261,7 @@ func TestRestoreAcceptsSavedSnapshots(t *testing.T) {
 		check(t, source.Start(t.Context()))
 		populate(t, source.Members[0]) // leaves an alarm, a learner and a removed member
 		want, backup := keysAt(t, connect(t, "root", source.Members[0]), 0), filepath.Join(t.TempDir(), "saved.db")
-		check(t, errOf(source.Members[0].Etcdctl(t.Context(), "", "--user=root:"+password,
+		check(t, errOf(testkit.Etcdctl(t.Context(), source.Members[0], "--user=root:"+password,
 			"--dial-timeout=1m", "--command-timeout=1m", "snapshot", "save", backup)))
 		source.Kill()
 		wantDamageRefused(t, backup)

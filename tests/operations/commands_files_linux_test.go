@@ -21,6 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/external"
 	"sluice/tests/testkit/need"
@@ -164,7 +165,7 @@ func TestManualTakesARevertBackWhateverItsKeys(t *testing.T) {
 	dir := t.TempDir()
 	out += "Left " + roles + "taken: it changed meanwhile.\n"
 	check(t, os.WriteFile(filepath.Join(dir, "revert.txt"), []byte(out), 0o600))
-	page, err := os.ReadFile(filepath.Join(process.Root(), "docs", "undo.md"))
+	page, err := os.ReadFile(filepath.Join(programs.Root(), "docs", "undo.md"))
 	check(t, err)
 	recipe := regexp.MustCompile("(?s)### Take the revert back.*?```sh\n(.*?)```").FindSubmatch(page)[1]
 	cmd := exec.CommandContext(bounded(t), "sh", "-ec",

@@ -81,7 +81,7 @@ func TestRollingRestartsAndTransfersAreQuietButLostLeadersAreNot(t *testing.T) {
 	for range 3 {
 		makeLeader(t, "", c, frozen)
 		check(t, frozen.Signal(syscall.SIGSTOP))
-		wait.Until(t, func(ctx context.Context) error { return errOf(witness.Etcdctl(ctx, "", "put", "k", "v")) })
+		wait.Until(t, func(ctx context.Context) error { return errOf(testkit.Etcdctl(ctx, witness, "put", "k", "v")) })
 		check(t, frozen.Signal(syscall.SIGCONT))
 		check(t, c.Await(t.Context()))
 	}

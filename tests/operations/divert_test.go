@@ -142,7 +142,7 @@ func TestWatchesWithAPasswordAvoidAMemberThatCannotJoin(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 	}
 	wait.Until(t, func(ctx context.Context) error { // a loaded machine can miss etcdctl's dial timeout
-		out, err := cut.Etcdctl(ctx, "", "--user=root:wrong", "endpoint", "status")
+		out, err := testkit.Etcdctl(ctx, cut, "--user=root:wrong", "endpoint", "status")
 		if text := fmt.Sprint(out, err); !strings.Contains(text, "invalid user ID or password") {
 			return fmt.Errorf("the wrong password was not named: %s", text)
 		}

@@ -32,7 +32,8 @@ func TestSnapshotBeginsBeforeItsCheckButDamageLeavesNoUsableFile(t *testing.T) {
 		return accepted
 	}
 	save := func(file string) error {
-		return errOf(d.Etcdctl(bounded(t), "", "--dial-timeout=1m", "--command-timeout=1m", "snapshot", "save", file))
+		return errOf(testkit.Etcdctl(bounded(t), d, "--dial-timeout=1m", "--command-timeout=1m",
+			"snapshot", "save", file))
 	}
 	sound, cut, refused := filepath.Join(dir, "sound"), filepath.Join(dir, "cut"), filepath.Join(dir, "refused")
 	check(t, save(sound))

@@ -80,7 +80,7 @@ func TestSnapshotRescuesALearnerWhoseVotersAreLost(t *testing.T) {
 	learner, err := c.Add(bounded(t), testkit.Sluice(t), true)
 	check(t, err)
 	c.Members[0].Kill()
-	check(t, errOf(learner.Etcdctl(bounded(t), "", "snapshot", "save", filepath.Join(t.TempDir(), "backup.db"))))
+	check(t, errOf(testkit.Etcdctl(bounded(t), learner, "snapshot", "save", filepath.Join(t.TempDir(), "backup.db"))))
 }
 
 func TestSnapshotOfALaggingMemberHasEveryAcknowledgedWrite(t *testing.T) {

@@ -238,7 +238,7 @@ func TestRollbacksCopiesAndRestoresAreNoSecondCluster(t *testing.T) {
 
 	// etcdutl gives a restored cluster its old IDs.
 	backup := filepath.Join(t.TempDir(), "backup.db")
-	check(t, errOf(c.Members[0].Etcdctl(bounded(t), "", "snapshot", "save", backup)))
+	check(t, errOf(testkit.Etcdctl(bounded(t), c.Members[0], "snapshot", "save", backup)))
 	for range 2 {
 		emptyDisks(t, c.Members...)
 		restoreCluster(t, []string{tools.Etcdutl, "snapshot", "restore"}, backup, c)

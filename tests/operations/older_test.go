@@ -249,7 +249,7 @@ func TestV2KeysAreNamedAndKept(t *testing.T) {
 func restoreWith(t *testing.T, tool string, c, target *process.Cluster) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "backup.db")
-	check(t, errOf(c.Members[0].Etcdctl(bounded(t), "", "snapshot", "save", file)))
+	check(t, errOf(testkit.Etcdctl(bounded(t), c.Members[0], "snapshot", "save", file)))
 	stopMembers(t, c.Members...)
 	for _, d := range target.Members {
 		check(t, os.RemoveAll(d.Dir))
@@ -487,7 +487,7 @@ func TestRollingSwapAndBackUnderLoad(t *testing.T) {
 func downgrade(t *testing.T, c *process.Cluster, release string) {
 	t.Helper()
 	for _, action := range []string{"validate", "enable"} {
-		check(t, errOf(c.Members[0].Etcdctl(bounded(t), "", "--user=root:"+password, "downgrade", action, release)))
+		check(t, errOf(testkit.Etcdctl(bounded(t), c.Members[0], "--user=root:"+password, "downgrade", action, release)))
 	}
 	for _, d := range c.Members {
 		client := connect(t, "root", d)

@@ -85,7 +85,7 @@ func TestPrefixQuotaStopsAFloodWithinItsBound(t *testing.T) {
 	if rewritten.Header.Revision != existing.Header.Revision+1 {
 		t.Error("the refused transaction took effect")
 	}
-	out, err := follower.Etcdctl(ctx, "", "put", "k/new", "v")
+	out, err := testkit.Etcdctl(ctx, follower, "put", "k/new", "v")
 	if !strings.Contains(fmt.Sprint(out, err), keysRule) {
 		t.Errorf("etcdctl printed %q and %v", out, err)
 	}

@@ -109,7 +109,7 @@ type clientMistake struct {
 func clientMistakes(t *testing.T, d *process.Daemon) []clientMistake {
 	for line := range strings.SplitSeq("put own 1;put own 2;compact 3;user add root:p;user grant-role root root;"+
 		"user add app:p;role add app;role grant-permission app readwrite own;user grant-role app app;auth enable", ";") {
-		check(t, errOf(d.Etcdctl(bounded(t), "", strings.Fields(line)...)))
+		check(t, errOf(testkit.Etcdctl(bounded(t), d, strings.Fields(line)...)))
 	}
 	app, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{d.Client}, Username: "app", Password: "p", Logger: zap.NewNop(),

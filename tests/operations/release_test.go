@@ -25,7 +25,7 @@ func TestReleasedSnapshotsRestore(t *testing.T) {
 		t.Parallel()
 		restoreBackupOf(t, release, nil, func(d *process.Daemon, _ int64) string {
 			path := filepath.Join(t.TempDir(), "saved.db")
-			check(t, errOf(d.Etcdctl(bounded(t), "", "--user=root:"+password, "snapshot", "save", path)))
+			check(t, errOf(testkit.Etcdctl(bounded(t), d, "--user=root:"+password, "snapshot", "save", path)))
 			return path
 		})
 	})

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(commandVariable) != "" {
 		main()
 	}
-	defer process.CleanUp()
+	defer programs.CleanUp()
 	m.Run()
 }
 

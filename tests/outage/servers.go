@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"sluice/bench/launch/machine"
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/outage/internal/compare"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/trial"
@@ -27,7 +27,7 @@ func newComparison(ctx context.Context, o options, host machine.Host, dir string
 	if o.program, err = o.sluiceProgram(ctx, dir); err != nil {
 		return c, err
 	}
-	tools, err := process.Oracle()
+	tools, err := programs.Oracle()
 	if err != nil {
 		return c, err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/optional"
 )
@@ -18,7 +19,7 @@ import (
 func TestMain(m *testing.M) {
 	optional.Tests("check-perf", "TestEtcdctlCheck")
 	code := m.Run()
-	process.CleanUp()
+	programs.CleanUp()
 	os.Exit(code)
 }
 

@@ -44,9 +44,6 @@ func layer(pkg string) (rank int, room string) {
 // oracleModule is the reference's daemon.
 const oracleModule = "go.etcd.io/etcd/" + "server"
 
-// processRoom starts programs; of the daemon's code, it imports only tables.
-const processRoom = "bench/process"
-
 // testkitRoom starts members for tests.
 const testkitRoom = "tests/testkit"
 
@@ -70,7 +67,7 @@ func TestImportsPointOneWay(t *testing.T) {
 				continue
 			}
 			toRank, toRoom := layer(to)
-			forTests := to == processRoom || toRoom == testkitRoom
+			forTests := to == "bench/process" || to == "bench/programs" || toRoom == testkitRoom
 			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
 			}

@@ -17,7 +17,7 @@ func TestKeyFilesHaveOneReader(t *testing.T) {
 		"clientv3.SecureConfig": {"Cert", "Key", "Cacert"},
 	}
 	// The others read only what they have generated.
-	exempt := []string{"internal/keyfile/", testkitRoom, "tests/", processRoom}
+	exempt := []string{"internal/keyfile/", testkitRoom, "tests/", "bench/process/"}
 	sources(t, func(path string, fset *token.FileSet, file *ast.File) {
 		if strings.HasSuffix(path, "_test.go") ||
 			slices.ContainsFunc(exempt, func(prefix string) bool { return strings.HasPrefix(path, prefix) }) {

@@ -13,6 +13,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -29,9 +30,9 @@ scrape_configs:
 
 // startJaeger returns the members' flags for tracing 1 % of the requests.
 func (s *site) startJaeger() []string {
-	program, err := process.JaegerProgram()
+	program, err := jaeger.Program()
 	testkit.Check(s.t, err)
-	s.jaeger, err = process.StartJaeger(s.t.Context(), program)
+	s.jaeger, err = jaeger.Start(s.t.Context(), program)
 	testkit.Check(s.t, err)
 	s.t.Cleanup(s.jaeger.Kill)
 	return []string{

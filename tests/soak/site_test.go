@@ -20,12 +20,14 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/s3"
 	"sluice/tests/testkit/wait"
 )
 
-const archiveURL = "s3://" + process.S3Bucket + "/production"
+const archiveURL = "s3://" + s3.Bucket + "/production"
 
 // site is the cluster and the services around it.
 type site struct {
@@ -34,8 +36,8 @@ type site struct {
 	survivor   *process.Daemon
 	root       map[*process.Daemon]*clientv3.Client
 	clientCA   *pki.Identity
-	s3         *process.S3
-	jaeger     *process.Jaeger
+	s3         *s3.Server
+	jaeger     *jaeger.Server
 	prometheus *process.Daemon
 }
 
@@ -74,9 +76,9 @@ func startSite(t *testing.T) *site {
 
 // startS3 returns the members' flags for an encrypted archive.
 func (s *site) startS3() []string {
-	rclone, err := process.Rclone()
+	rclone, err := s3.Rclone()
 	testkit.Check(s.t, err)
-	s.s3, err = process.StartS3(s.t.Context(), rclone, s.path("s3"))
+	s.s3, err = s3.StartServer(s.t.Context(), rclone, s.path("s3"))
 	testkit.Check(s.t, err)
 	s.t.Cleanup(s.s3.Kill)
 	key, err := age.GenerateX25519Identity()

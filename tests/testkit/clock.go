@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/need"
 )
 
@@ -29,7 +29,7 @@ func SluiceWithClock(t testing.TB, offset time.Duration) string {
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		need.SkipMissing(t, errors.New("a wrong clock needs Linux on amd64"))
 	}
-	original, err := process.Sluice()
+	original, err := programs.Sluice()
 	Check(t, err)
 	image, err := os.ReadFile(original)
 	Check(t, err)

@@ -11,7 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
+	"sluice/internal/mailboxes"
 	"sluice/tests/testkit/external"
 )
 
@@ -60,7 +61,7 @@ const parallelTests = "3"
 
 // CleanUp removes the programs that were built. It is for a TestMain that cannot call [Main].
 func CleanUp() {
-	process.CleanUp()
+	programs.CleanUp()
 	if dir := wrapperDir.Load(); dir != nil {
 		_ = os.RemoveAll(*dir) // the tests have already ended
 	}
@@ -78,11 +79,19 @@ const delayLog = `exec 2> >(while IFS= read -r line; do
 	while printf '%s\n' "$line" && read -t 0 && IFS= read -r line; do :; done
 done >&2)`
 
+// TinyMailboxes returns the flags that make every mailbox of a member hold one message.
+func TinyMailboxes() (flags []string) {
+	for _, name := range mailboxes.Names() {
+		flags = append(flags, "--mailbox-"+name+"=1")
+	}
+	return flags
+}
+
 func buildProgram() (string, error) {
-	daemon, err := process.Sluice()
+	daemon, err := programs.Sluice()
 	var flags []string
 	if *tiny {
-		flags = process.TinyMailboxes()
+		flags = TinyMailboxes()
 	}
 	if *transport != "" {
 		flags = append(flags, quote("--transport="+*transport))

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/mailboxes"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -31,7 +32,7 @@ func TestMain(m *testing.M) {
 func settings(t *testing.T, d *process.Daemon) map[string]string {
 	t.Helper()
 	args := []string{"tune", "--data-dir", d.Dir, "-o", "json"}
-	for _, name := range process.Mailboxes() {
+	for _, name := range mailboxes.Names() {
 		args = append(args, "mailbox-"+name)
 	}
 	out, err := exec.CommandContext(testkit.Within(t, time.Minute), testkit.Sluice(t), args...).CombinedOutput()
@@ -70,7 +71,7 @@ func wantTestFlags(t *testing.T, members ...*process.Daemon) {
 			t.Errorf("%s does not serve with grpc-go", d.Name)
 		}
 		values := settings(t, d)
-		for _, name := range process.Mailboxes() {
+		for _, name := range mailboxes.Names() {
 			if got := values["mailbox-"+name]; got != "1" {
 				t.Errorf("%s has mailbox-%s=%q, want 1", d.Name, name, got)
 			}

@@ -10,16 +10,19 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 )
 
-// replacements maps the functions of bench/process and need that bypass the kit to those that tests use instead.
+// replacements maps the functions of process, programs and need that bypass the kit to those that tests use instead.
 var replacements = map[string]string{"New": "Member", "NewCluster": "Describe", "Sluice": "Sluice"}
 
 // bypasses returns the uses of those functions in a file, under whatever name it imports their package.
 func bypasses(file *ast.File) (uses []*ast.Ident) {
-	packages := map[string]string{`"sluice/bench/process"`: "process", `"sluice/tests/testkit/need"`: "need"}
+	packages := map[string]string{
+		`"sluice/bench/process"`: "process", `"sluice/bench/programs"`: "programs",
+		`"sluice/tests/testkit/need"`: "need",
+	}
 	var names []string
 	for _, spec := range file.Imports {
 		name := packages[spec.Path.Value]
@@ -40,7 +43,7 @@ func bypasses(file *ast.File) (uses []*ast.Ident) {
 
 // A member that bypasses the kit would ignore -tiny and -transport without failing.
 func TestTestsGetMembersFromTheKit(t *testing.T) {
-	root, files, scanned := process.Root(), token.NewFileSet(), 0
+	root, files, scanned := programs.Root(), token.NewFileSet(), 0
 	testkit.Check(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -56,7 +59,7 @@ func TestTestsGetMembersFromTheKit(t *testing.T) {
 		}
 		scanned++
 		for _, use := range bypasses(file) {
-			t.Errorf("%s: use testkit.%s, not process.%s", files.Position(use.Pos()), replacements[use.Name], use.Name)
+			t.Errorf("%s: use testkit.%s, not %s", files.Position(use.Pos()), replacements[use.Name], use.Name)
 		}
 		return nil
 	}))
@@ -66,7 +69,7 @@ func TestTestsGetMembersFromTheKit(t *testing.T) {
 }
 
 func TestABypassIsFoundUnderAnAlias(t *testing.T) {
-	const source = `package p; import ref "sluice/bench/process"; var _, _, _ = ref.NewCluster, ref.Root, errors.New`
+	const source = `package p; import ref "sluice/bench/process"; var _, _, _ = ref.NewCluster, ref.Command, errors.New`
 	file, err := parser.ParseFile(token.NewFileSet(), "", source, 0)
 	testkit.Check(t, err)
 	if uses := bypasses(file); len(uses) != 1 || uses[0].Name != "NewCluster" {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/process"
 	"sluice/bench/report/term"
 	"sluice/internal/help"
+	"sluice/internal/mailboxes"
 )
 
 // Set is the flags of one command. Flags take one dash or two.
@@ -115,7 +115,7 @@ func (s *Set) Member() func() []string {
 	extra := s.String("sluice-flags", "", "space-separated `flags` for each member, such as \"--mailbox-propose=8192\". "+
 		"The --mailbox-NAME N flags can also be given directly")
 	var boxes []string
-	for _, name := range process.Mailboxes() {
+	for _, name := range mailboxes.Names() {
 		s.Func("mailbox-"+name, "", func(n string) error {
 			boxes = append(boxes, "--mailbox-"+name+"="+n)
 			return nil

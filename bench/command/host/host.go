@@ -17,6 +17,8 @@ type Host struct {
 	Stdout, Stderr io.Writer
 	// Program returns the path of the sluice program from which members are started.
 	Program func() (string, error)
+	// Etcd returns the path of the etcd to compare with. It is nil in the sluice program, which has no comparisons.
+	Etcd func() (string, error)
 	// Getenv reads the environment as it was before the ETCD_ and ETCDCTL_ variables were removed.
 	Getenv func(name string) string
 	// Commands are those that the program adds to stages, sweep and local.

@@ -13,8 +13,8 @@ import (
 	"sluice/bench/launch"
 	"sluice/bench/load/builtin"
 	"sluice/bench/load/fleet"
-	"sluice/bench/process"
 	"sluice/bench/report/term"
+	"sluice/internal/mailboxes"
 )
 
 const (
@@ -86,7 +86,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 func (o *options) check(f *flags.Set) error {
 	if o.running() {
 		startOnly := []string{"members", "rtt", "slow-disk", "sluice-flags", "cpuprofile"}
-		for _, name := range process.Mailboxes() {
+		for _, name := range mailboxes.Names() {
 			startOnly = append(startOnly, "mailbox-"+name)
 		}
 		for _, name := range startOnly {

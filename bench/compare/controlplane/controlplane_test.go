@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	process.CleanUp()
+	programs.CleanUp()
 	os.Exit(code)
 }
 

@@ -31,7 +31,7 @@ import (
 	"time"
 
 	"sluice/bench/launch"
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/bench/stats"
 )
 
@@ -64,7 +64,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := o.run(ctx)
 	stop()
-	process.CleanUp()
+	programs.CleanUp()
 	if err != nil {
 		_, _ = fmt.Fprintln(os.Stderr, "controlplane:", err)
 		os.Exit(1)
@@ -84,7 +84,7 @@ func (o *options) run(ctx context.Context) error {
 	if err := findKubernetes(o.kubernetes); err != nil {
 		return err
 	}
-	program, err := process.Sluice()
+	program, err := programs.Sluice()
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (o *options) run(ctx context.Context) error {
 		_, err := measureAndPrint(ctx, sluice, plane)
 		return err
 	}
-	tools, err := process.Oracle()
+	tools, err := programs.Oracle()
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ import (
 	"sluice/bench/launch"
 	"sluice/bench/launch/volumes"
 	"sluice/bench/load/loop"
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/bench/stats"
 )
 
@@ -128,13 +128,14 @@ func (c *comparison) run(ctx context.Context, names string) (err error) {
 }
 
 func (c *comparison) servers() ([]launch.Server, error) {
-	sluice, err := process.Sluice()
+	defer programs.CleanUp()
+	sluice, err := programs.Sluice()
 	if err != nil {
 		return nil, err
 	}
 	other := launch.Server{Name: "other", Program: c.other}
 	if c.other == "" {
-		tools, err := process.Oracle()
+		tools, err := programs.Oracle()
 		if err != nil {
 			return nil, err
 		}

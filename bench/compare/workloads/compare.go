@@ -16,8 +16,8 @@ import (
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
 	"sluice/bench/compare/workloads/workload"
-	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
@@ -108,7 +108,7 @@ func runCompare(ctx context.Context, o compareOptions) (err error) {
 // findPrograms finds or builds the two servers.
 func (c *comparison) findPrograms(dir string) (err error) {
 	if !c.alone {
-		tools, err := launch.Etcd(c.Host)
+		tools, err := programs.Oracle()
 		if err != nil {
 			return err
 		}

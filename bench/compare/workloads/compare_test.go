@@ -17,16 +17,16 @@ import (
 
 	"go.uber.org/goleak"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/external"
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) { process.CleanUp(); os.Exit(code) }))
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) { programs.CleanUp(); os.Exit(code) }))
 }
 
 func testHost(out io.Writer) host.Host {
-	return host.Host{Bench: "bench", Stdout: out, Stderr: io.Discard, Program: process.Sluice}
+	return host.Host{Bench: "bench", Stdout: out, Stderr: io.Discard, Program: programs.Sluice, Etcd: programs.Etcd}
 }
 
 // The quick form runs against Sluice alone: each cell makes the calls that it was asked for, and says so in

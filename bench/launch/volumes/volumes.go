@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 )
 
 // ProfileNames lists the kinds of volume, for help texts.
@@ -41,7 +41,7 @@ func Mount(profile, parent string, count int) (*Model, error) {
 	if os.Geteuid() != 0 {
 		return nil, errors.New("modelled volumes need root, because they are file systems on loop devices")
 	}
-	program, err := process.VolumeModel()
+	program, err := programs.VolumeModel()
 	if err != nil {
 		return nil, fmt.Errorf("build the volume model: %w", err)
 	}

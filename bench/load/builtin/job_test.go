@@ -12,12 +12,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) {
-	defer process.CleanUp()
+	defer programs.CleanUp()
 	m.Run()
 }
 

@@ -67,7 +67,7 @@ func TestMembersAndCommandsOfTheLatestReleaseShareTheFindings(t *testing.T) {
 func TestARestoredCopyWithTheSameIDsIsAFinding(t *testing.T) {
 	t.Parallel()
 	snapshot := filepath.Join(t.TempDir(), "snapshot")
-	_, err := testkit.StartMember(t).Etcdctl(t.Context(), "", "snapshot", "save", snapshot)
+	_, err := testkit.Etcdctl(t.Context(), testkit.StartMember(t), "snapshot", "save", snapshot)
 	must(t, err)
 	a, b := testkit.Member(t, testkit.Sluice(t)), testkit.Member(t, testkit.Sluice(t))
 	for _, d := range []*process.Daemon{a, b} {

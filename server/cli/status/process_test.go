@@ -194,7 +194,7 @@ func TestStatusNeedsRootWithAuthentication(t *testing.T) {
 	must(t, c.Start(t.Context()))
 	first := c.Members[0]
 	for _, args := range []string{"user add root:secret", "user add alice:secret", "auth enable"} {
-		_, err := first.Etcdctl(t.Context(), "", strings.Fields(args)...)
+		_, err := testkit.Etcdctl(t.Context(), first, strings.Fields(args)...)
 		must(t, err)
 	}
 	await(t, append(statusOf(first), "--user", "root:secret"), 0, `m3`)

@@ -46,7 +46,7 @@ func (r resultType) keys(t *testing.T) []string {
 	if r == statusResult {
 		return jsonkeys.OfType[statuspage.Cluster]()
 	}
-	text, err := os.ReadFile("../../../bench/internal/measure/testdata/" + string(r) + ".keys")
+	text, err := os.ReadFile("../../../bench/command/measure/testdata/" + string(r) + ".keys")
 	testkit.Check(t, err)
 	return strings.Fields(string(text))
 }

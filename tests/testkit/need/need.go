@@ -10,10 +10,11 @@ import (
 	"os"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/internal/ports"
 	"sluice/internal/releases"
 	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/s3"
 )
 
 func program[T any](t testing.TB, name string, build func() (T, error)) T {
@@ -22,7 +23,7 @@ func program[T any](t testing.TB, name string, build func() (T, error)) T {
 	built, err := build()
 	switch {
 	case err == nil:
-	case process.Unavailable(err):
+	case unavailable(err):
 		SkipMissing(t, fmt.Errorf("%s cannot be built here: %w", name, err))
 	default:
 		t.Fatalf("the build of %s is broken: %v", name, err)
@@ -45,7 +46,7 @@ func SkipMissing(t testing.TB, reason error) {
 func Sluice(t testing.TB) string {
 	t.Helper()
 	external.Need(t)
-	path, err := process.Sluice()
+	path, err := programs.Sluice()
 	if err == nil {
 		err = os.Setenv("SLUICE_DEFAULT_ENDPOINT", "") //nolint:usetesting // t.Setenv rules out parallel tests
 	}
@@ -56,42 +57,42 @@ func Sluice(t testing.TB) string {
 }
 
 // Oracle returns the programs of the reference etcd.
-func Oracle(t testing.TB) process.Tools {
+func Oracle(t testing.TB) programs.Tools {
 	t.Helper()
-	return program(t, "the reference etcd", process.Oracle)
+	return program(t, "the reference etcd", programs.Oracle)
 }
 
-// Older returns the programs of etcd 3.4, 3.5 or 3.6; see process.Older.
-func Older(t testing.TB, release string) process.Tools {
+// Older returns the programs of etcd 3.4, 3.5 or 3.6.
+func Older(t testing.TB, release string) programs.Tools {
 	t.Helper()
-	return program(t, "etcd "+release, func() (process.Tools, error) { return process.Older(release) })
+	return program(t, "etcd "+release, func() (programs.Tools, error) { return older(release) })
 }
 
 // ConfigParser returns the program bench/oracle/parseconfig, which runs etcd's configuration parser.
 func ConfigParser(t testing.TB) string {
 	t.Helper()
-	return program(t, "etcd's configuration parser", process.ConfigParser)
+	return program(t, "etcd's configuration parser", configParser)
 }
 
-// H2spec returns the program h2spec.
+// H2spec returns the program h2spec, or the one that the variable SLUICE_H2SPEC names.
 func H2spec(t testing.TB) string {
 	t.Helper()
-	return program(t, "h2spec", process.H2spec)
+	return program(t, "h2spec", h2spec)
 }
 
 // Kubeadm returns kubeadm and kube-apiserver. Building them takes minutes, unless the variables SLUICE_KUBEADM and
 // SLUICE_KUBE_APISERVER name programs to use instead.
 func Kubeadm(t testing.TB) (kubeadm, apiServer string) {
 	t.Helper()
-	return program(t, "kubeadm", process.Kubeadm), program(t, "kube-apiserver", process.KubeAPIServer)
+	return program(t, "kubeadm", buildKubeadm), program(t, "kube-apiserver", programs.KubeAPIServer)
 }
 
 func release(t testing.TB, r releases.Release) string {
 	t.Helper()
-	return program(t, "release "+r.Version, func() (string, error) { return process.Release(r) })
+	return program(t, "release "+r.Version, func() (string, error) { return buildRelease(r) })
 }
 
-// FirstRelease returns the daemon of the first release; see process.Release.
+// FirstRelease returns the daemon of the first release.
 func FirstRelease(t testing.TB) string {
 	t.Helper()
 	return release(t, releases.All()[0])
@@ -104,12 +105,12 @@ func LatestRelease(t testing.TB) string {
 }
 
 // Releases returns the daemons of all releases, oldest first.
-func Releases(t testing.TB) (programs []string) {
+func Releases(t testing.TB) (paths []string) {
 	t.Helper()
 	for _, r := range releases.All() {
-		programs = append(programs, release(t, r))
+		paths = append(paths, release(t, r))
 	}
-	return programs
+	return paths
 }
 
 // ForEachRelease runs test with the daemon of each release, in a subtest that is named after its commit.
@@ -120,14 +121,14 @@ func ForEachRelease(t *testing.T, test func(t *testing.T, program string)) {
 }
 
 // S3 starts an S3 server that is killed when the test ends.
-func S3(t testing.TB) *process.S3 {
+func S3(t testing.TB) *s3.Server {
 	t.Helper()
 	external.Need(t)
-	rclone, err := process.Rclone()
+	rclone, err := s3.Rclone()
 	if err != nil {
 		SkipMissing(t, err)
 	}
-	s, err := process.StartS3(t.Context(), rclone, t.TempDir())
+	s, err := s3.StartServer(t.Context(), rclone, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@
 // Programs see only ext4 on a block device, so their mappings and page faults do not involve FUSE. As on a real volume,
 // a stall does not delay a read from the page cache.
 //
-// After a change, raise the version in process.VolumeModel, which names the cached build.
+// After a change, raise the version in programs.VolumeModel, which names the cached build.
 package main
 
 import (

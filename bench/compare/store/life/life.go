@@ -17,6 +17,7 @@ import (
 	"sluice/bench/compare/store/scale"
 	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/bench/report/term"
 )
 
@@ -36,7 +37,7 @@ type Config struct {
 	Logs                   string // keeps the members' logs, if set
 	Skipped                []string
 	StepTimeout, ScrubTime time.Duration
-	Etcd                   process.Tools
+	Etcd                   programs.Tools
 }
 
 // Skippable returns the names that Config.Skipped accepts.

@@ -8,18 +8,18 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/tests/testkit/need"
+	rclone "sluice/tests/testkit/s3"
 )
 
 func TestStoresBehaveAlike(t *testing.T) {
 	server, file := need.S3(t), filepath.Join(t.TempDir(), "credentials")
-	keys := "[default]\naws_access_key_id=" + process.S3AccessKey + "\naws_secret_access_key=" + process.S3SecretKey
+	keys := "[default]\naws_access_key_id=" + rclone.AccessKey + "\naws_secret_access_key=" + rclone.SecretKey
 	if err := os.WriteFile(file, []byte(keys), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	isolate(t)
-	for _, url := range []string{t.TempDir(), "s3://" + process.S3Bucket, "s3://" + process.S3Bucket + "/p/q/"} {
+	for _, url := range []string{t.TempDir(), "s3://" + rclone.Bucket, "s3://" + rclone.Bucket + "/p/q/"} {
 		l := Location{URL: url}
 		if l.IsS3() {
 			l.Endpoint, l.Credentials = server.Endpoint, file
@@ -62,7 +62,7 @@ func TestMissingKeysAreNotSoughtElsewhere(t *testing.T) {
 	if keys, err := (&keySource{}).Retrieve(); err != nil || !keys.SignerType.IsAnonymous() {
 		t.Errorf("without keys: %v, %v", keys.SignerType, err)
 	}
-	s, err := Open(Location{URL: "s3://" + process.S3Bucket, Endpoint: server.Endpoint})
+	s, err := Open(Location{URL: "s3://" + rclone.Bucket, Endpoint: server.Endpoint})
 	if err == nil {
 		_, err = s.List(t.Context(), "", Span{})
 	}

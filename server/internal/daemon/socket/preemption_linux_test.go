@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/external"
 	"sluice/tests/testkit/longtest"
@@ -33,7 +33,7 @@ func TestMemberNeverLetsTheRuntimeMonitorSleepLong(t *testing.T) {
 	if err != nil {
 		need.SkipMissing(t, err)
 	}
-	t.Cleanup(process.CleanUp)
+	t.Cleanup(programs.CleanUp)
 	for name, flags := range map[string][]string{
 		"defaults":        nil,
 		"rare heartbeats": {"--heartbeat-interval=1000", "--election-timeout=5000"},

@@ -1,4 +1,4 @@
-package process_test
+package s3_test
 
 import (
 	"io"
@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/s3"
 )
 
 func TestS3RestartsAtItsAddressAndRequiresASignature(t *testing.T) {
@@ -20,7 +20,7 @@ func TestS3RestartsAtItsAddressAndRequiresASignature(t *testing.T) {
 	if err := s.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	resp, err := client.Get(s.Endpoint + "/" + process.S3Bucket)
+	resp, err := client.Get(s.Endpoint + "/" + s3.Bucket)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package process
+package programs
 
 import (
 	"os"
@@ -12,7 +12,7 @@ func TestProvideOnlyReads(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "here"), nil, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := provide(dir, "oracle", map[string]string{"here": "no/such/package"}); err != nil {
+	if err := Provide(dir, "oracle", map[string]string{"here": "no/such/package"}); err != nil {
 		t.Error(err)
 	}
 	list, err := os.ReadDir(dir)

@@ -1,4 +1,5 @@
-package process
+// Package jaeger builds, runs and queries Jaeger for tests.
+package jaeger
 
 import (
 	"context"
@@ -7,37 +8,35 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
-	"os/exec"
 	"sync"
 	"time"
 
+	"sluice/bench/process"
+	"sluice/bench/programs"
 	"sluice/internal/ports"
 )
 
-var jaeger = sync.OnceValues(foreign{
-	env: "SLUICE_JAEGER", name: "jaeger", folder: "sluice-jaeger", version: "2.12.0",
-	module: "jaeger", pkg: "github.com/jaegertracing/jaeger/cmd/jaeger", ldflags: "-s", unoptimized: true,
-}.build)
+var build = sync.OnceValues(programs.Foreign{
+	Env: "SLUICE_JAEGER", Name: "jaeger", Folder: "sluice-jaeger", Version: "2.12.0",
+	Module: "jaeger", Package: "github.com/jaegertracing/jaeger/cmd/jaeger", LDFlags: "-s", Unoptimized: true,
+}.Path)
 
-// JaegerProgram returns the program of Jaeger 2, building it from the module in tests/tools/jaeger into the
+// Program returns the program of Jaeger 2, building it from the module in tests/tools/jaeger into the
 // user's cache folder the first time, which takes minutes. An environment variable SLUICE_JAEGER names a program to
 // take instead.
-func JaegerProgram() (string, error) { return jaeger() }
+func Program() (string, error) { return build() }
 
-// Jaeger is a running Jaeger that keeps traces in memory.
-type Jaeger struct {
+// Server is a running Jaeger that keeps traces in memory.
+type Server struct {
 	Collector string // host:port of OTLP over gRPC
 	Query     string // URL of its API
 
-	cmd    *exec.Cmd
-	log    logBuffer
-	exited chan struct{}
+	daemon *process.Daemon
 }
 
-// jaegerConfig is the all-in-one configuration of Jaeger 2 with only the listeners that tests need: OTLP over gRPC, and
-// the query API over HTTP and gRPC.
-const jaegerConfig = `
+// configTemplate is the all-in-one configuration of Jaeger 2 with only the listeners that tests need: OTLP over gRPC,
+// and the query API over HTTP and gRPC.
+const configTemplate = `
 service:
   extensions: [jaeger_storage, jaeger_query]
   pipelines:
@@ -53,9 +52,9 @@ extensions:
   jaeger_query: {storage: {traces: memory}, http: {endpoint: %q}, grpc: {endpoint: %q}}
 `
 
-// StartJaeger runs program on free ports of loopback, with further flags, and returns when it answers. The caller
+// Start runs program on free ports of loopback, with further flags, and returns when it answers. The caller
 // kills it.
-func StartJaeger(ctx context.Context, program string, extra ...string) (*Jaeger, error) {
+func Start(ctx context.Context, program string, extra ...string) (*Server, error) {
 	var addresses [3]string
 	for i := range addresses {
 		var err error
@@ -63,19 +62,13 @@ func StartJaeger(ctx context.Context, program string, extra ...string) (*Jaeger,
 			return nil, err
 		}
 	}
-	j := &Jaeger{Collector: addresses[0], Query: "http://" + addresses[1], exited: make(chan struct{})}
-	config := fmt.Sprintf(jaegerConfig, addresses[0], addresses[1], addresses[2])
-	j.cmd = exec.Command(program, append([]string{"--config=yaml:" + config}, extra...)...)
-	j.cmd.Env = append(os.Environ(), "OTEL_TRACES_SAMPLER=always_off") // or it exports its own spans to localhost:4317
-	j.cmd.Stdout, j.cmd.Stderr = &j.log, &j.log
-	j.cmd.SysProcAttr = mortal()
-	if err := j.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start %s: %w", program, err)
+	j := &Server{Collector: addresses[0], Query: "http://" + addresses[1]}
+	config := fmt.Sprintf(configTemplate, addresses[0], addresses[1], addresses[2])
+	j.daemon = process.Command(program, append([]string{"--config=yaml:" + config}, extra...), "")
+	j.daemon.Env = []string{"OTEL_TRACES_SAMPLER=always_off"} // or it exports its own spans to localhost:4317
+	if err := j.daemon.Spawn(); err != nil {
+		return nil, err
 	}
-	go func() {
-		_ = j.cmd.Wait()
-		close(j.exited)
-	}()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
@@ -84,23 +77,20 @@ func StartJaeger(ctx context.Context, program string, extra ...string) (*Jaeger,
 			return j, nil
 		}
 		select {
-		case <-j.exited:
+		case <-j.daemon.Exited():
 		case <-ctx.Done():
 		case <-time.After(50 * time.Millisecond):
 			continue
 		}
 		j.Kill()
-		return nil, fmt.Errorf("%w: %s: %w\n%s", ErrNotReady, program, err, j.log.tail())
+		return nil, fmt.Errorf("%w: %s: %w\n%s", process.ErrNotReady, program, err, j.daemon.Log())
 	}
 }
 
 // Kill ends it.
-func (j *Jaeger) Kill() {
-	_ = j.cmd.Process.Kill() // it may have ended
-	<-j.exited
-}
+func (j *Server) Kill() { j.daemon.Kill() }
 
-func (j *Jaeger) get(ctx context.Context, path string) ([]byte, error) {
+func (j *Server) get(ctx context.Context, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, j.Query+path, nil)
 	if err != nil {
 		return nil, err
@@ -117,12 +107,12 @@ func (j *Jaeger) get(ctx context.Context, path string) ([]byte, error) {
 	return body, err
 }
 
-// JaegerSpan is a span as Jaeger shows it. Parent is empty for a root.
-type JaegerSpan struct{ ID, Parent, Name, Service, Instance string }
+// Span is a span as Jaeger shows it. Parent is empty for a root.
+type Span struct{ ID, Parent, Name, Service, Instance string }
 
-// JaegerDetails is a span with its timing and Jaeger's warnings about it, such as clock skew.
-type JaegerDetails struct {
-	JaegerSpan
+// Details is a span with its timing and Jaeger's warnings about it, such as clock skew.
+type Details struct {
+	Span
 	Trace    string
 	Start    time.Time
 	Took     time.Duration
@@ -130,16 +120,16 @@ type JaegerDetails struct {
 }
 
 // Details is like Trace, and includes timings and warnings.
-func (j *Jaeger) Details(ctx context.Context, id string) ([]JaegerDetails, error) {
+func (j *Server) Details(ctx context.Context, id string) ([]Details, error) {
 	return j.spans(ctx, "/api/traces/"+id)
 }
 
 // Search returns all spans of the traces in which a service has a span with the given name.
-func (j *Jaeger) Search(ctx context.Context, service, name string) ([]JaegerDetails, error) {
+func (j *Server) Search(ctx context.Context, service, name string) ([]Details, error) {
 	return j.spans(ctx, "/api/traces?"+url.Values{"service": {service}, "operation": {name}}.Encode())
 }
 
-func (j *Jaeger) spans(ctx context.Context, path string) ([]JaegerDetails, error) {
+func (j *Server) spans(ctx context.Context, path string) ([]Details, error) {
 	body, err := j.get(ctx, path)
 	if err != nil {
 		return nil, err
@@ -164,11 +154,11 @@ func (j *Jaeger) spans(ctx context.Context, path string) ([]JaegerDetails, error
 	if err := json.Unmarshal(body, &answer); err != nil {
 		return nil, fmt.Errorf("decode Jaeger's response: %w", err)
 	}
-	var spans []JaegerDetails
+	var spans []Details
 	for _, trace := range answer.Data {
 		for _, s := range trace.Spans {
 			p := trace.Processes[s.ProcessID]
-			out := JaegerSpan{ID: s.SpanID, Name: s.OperationName, Service: p.ServiceName}
+			out := Span{ID: s.SpanID, Name: s.OperationName, Service: p.ServiceName}
 			for _, r := range s.References {
 				if r.RefType == "CHILD_OF" || out.Parent == "" && r.TraceID == s.TraceID {
 					out.Parent = r.SpanID
@@ -179,8 +169,8 @@ func (j *Jaeger) spans(ctx context.Context, path string) ([]JaegerDetails, error
 					out.Instance = fmt.Sprint(tag.Value)
 				}
 			}
-			spans = append(spans, JaegerDetails{
-				JaegerSpan: out, Trace: s.TraceID, Start: time.UnixMicro(s.StartTime),
+			spans = append(spans, Details{
+				Span: out, Trace: s.TraceID, Start: time.UnixMicro(s.StartTime),
 				Took: time.Duration(s.Duration) * time.Microsecond, Warnings: s.Warnings,
 			})
 		}

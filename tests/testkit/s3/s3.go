@@ -1,4 +1,5 @@
-package process
+// Package s3 runs rclone's S3 server for tests.
+package s3
 
 import (
 	"context"
@@ -8,14 +9,15 @@ import (
 	"path/filepath"
 	"time"
 
+	"sluice/bench/process"
 	"sluice/internal/ports"
 )
 
-// The bucket and the credentials of every S3 server that StartS3 runs.
+// The bucket and the credentials of every S3 server that StartServer runs.
 const (
-	S3Bucket    = "sluice"
-	S3AccessKey = "test-access-key"
-	S3SecretKey = "test-secret-key"
+	Bucket    = "sluice"
+	AccessKey = "test-access-key"
+	SecretKey = "test-secret-key"
 )
 
 // rcloneVersion is the release that .ci/run installs.
@@ -38,38 +40,38 @@ func Rclone() (string, error) {
 	return program, nil
 }
 
-// S3 is rclone's S3 server on loopback. It checks signatures, and opens no connection of its own.
+// Server is rclone's S3 server on loopback. It checks signatures, and opens no connection of its own.
 //
 // Unlike Amazon's, it writes an object in place: an upload in progress is visible, and Kill may leave it incomplete.
-type S3 struct {
+type Server struct {
 	Endpoint string // http://host:port
-	// Dir holds the objects of S3Bucket as plain files. The server caches listings, so stop it to change them.
+	// Dir holds the objects of Bucket as plain files. The server caches listings, so stop it to change them.
 	Dir string
 
 	address string
-	daemon  *Daemon
+	daemon  *process.Daemon
 }
 
-// StartS3 runs rclone with an empty bucket below dir, and returns when it listens. The caller kills it.
-func StartS3(ctx context.Context, rclone, dir string) (*S3, error) {
+// StartServer runs rclone with an empty bucket below dir, and returns when it listens. The caller kills it.
+func StartServer(ctx context.Context, rclone, dir string) (*Server, error) {
 	address, err := ports.Free()
 	if err != nil {
 		return nil, err
 	}
 	buckets := filepath.Join(dir, "buckets")
-	s := &S3{Endpoint: "http://" + address, Dir: filepath.Join(buckets, S3Bucket), address: address}
+	s := &Server{Endpoint: "http://" + address, Dir: filepath.Join(buckets, Bucket), address: address}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the bucket: %w", err)
 	}
-	s.daemon = Command(rclone, []string{
-		"serve", "s3", buckets, "--addr=" + address, "--auth-key=" + S3AccessKey + "," + S3SecretKey,
+	s.daemon = process.Command(rclone, []string{
+		"serve", "s3", buckets, "--addr=" + address, "--auth-key=" + AccessKey + "," + SecretKey,
 		"--config=", "--cache-dir=" + filepath.Join(dir, "cache"),
 	}, "")
 	return s, s.Start(ctx)
 }
 
 // Start runs the server again after Kill, with the same address and objects.
-func (s *S3) Start(ctx context.Context) error {
+func (s *Server) Start(ctx context.Context) error {
 	if err := s.daemon.Spawn(); err != nil {
 		return err
 	}
@@ -86,17 +88,17 @@ func (s *S3) Start(ctx context.Context) error {
 			continue
 		}
 		s.Kill()
-		return fmt.Errorf("%w: rclone:\n%s", ErrNotReady, s.daemon.Log())
+		return fmt.Errorf("%w: rclone:\n%s", process.ErrNotReady, s.daemon.Log())
 	}
 }
 
 // Kill ends the server at once.
-func (s *S3) Kill() { s.daemon.Kill() }
+func (s *Server) Kill() { s.daemon.Kill() }
 
 // Env returns the standard variables with which a client reaches the server.
-func (s *S3) Env() []string {
+func (s *Server) Env() []string {
 	return []string{
-		"AWS_ACCESS_KEY_ID=" + S3AccessKey, "AWS_SECRET_ACCESS_KEY=" + S3SecretKey, "AWS_REGION=us-east-1",
+		"AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey, "AWS_REGION=us-east-1",
 		"AWS_EC2_METADATA_DISABLED=true",
 	}
 }

@@ -1,7 +1,7 @@
-// Package process builds and runs daemons for measurements and end-to-end tests: Sluice from this tree,
-// and the reference (etcd, etcdctl, etcdutl 3.7.4) from the module in bench/oracle. Every process listens
-// on loopback only and is killed when its owner ends.
-package process
+// Package programs finds or builds the programs that benchmarks and tests run: Sluice from this tree, the reference
+// (etcd, etcdctl and etcdutl 3.7.4) from the module in bench/oracle, and the tools in tests/tools. The daemon does not
+// link it.
+package programs
 
 import (
 	"errors"
@@ -18,8 +18,8 @@ import (
 // Tools are the paths of the reference's programs.
 type Tools struct{ Etcd, Etcdctl, Etcdutl string }
 
-// oracleVersion names the cache folder: a new version builds anew.
-const oracleVersion = "3.7.4"
+// OracleVersion names the cache folder: a new version builds anew.
+const OracleVersion = "3.7.4"
 
 var (
 	oracle = sync.OnceValues(buildOracle)
@@ -29,6 +29,12 @@ var (
 // Oracle returns the reference's programs, building them into the user's cache folder the first time.
 // An environment variable SLUICE_ETCD names a folder that already has them.
 func Oracle() (Tools, error) { return oracle() }
+
+// Etcd returns the daemon among the programs of Oracle.
+func Etcd() (string, error) {
+	tools, err := Oracle()
+	return tools.Etcd, err
+}
 
 // Sluice returns the daemon of this tree, built once per process into a temporary folder. An environment
 // variable SLUICE_PROGRAM names another program to put in its place: a test that fails for the reference
@@ -47,7 +53,7 @@ func Root() string {
 	_, file, _, _ := runtime.Caller(0)
 	if !filepath.IsAbs(file) { // built with -trimpath; a test runs in its package's directory
 		for dir, _ := os.Getwd(); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-			if _, err := os.Stat(filepath.Join(dir, "bench", "process")); err == nil {
+			if _, err := os.Stat(filepath.Join(dir, "bench", "programs")); err == nil {
 				return dir
 			}
 		}
@@ -62,26 +68,32 @@ func buildOracle() (Tools, error) {
 		if err != nil {
 			return Tools{}, fmt.Errorf("find a folder for the reference: %w", err)
 		}
-		dir = filepath.Join(cache, "sluice-oracle", oracleVersion)
+		dir = filepath.Join(cache, "sluice-oracle", OracleVersion)
 	}
 	t := Tools{filepath.Join(dir, "etcd"), filepath.Join(dir, "etcdctl"), filepath.Join(dir, "etcdutl")}
-	return t, provide(dir, "bench/oracle", map[string]string{
+	err := Provide(dir, "bench/oracle", map[string]string{
 		"etcd":    "go.etcd.io/etcd/" + "server/v3",
 		"etcdctl": "go.etcd.io/etcd/etcdctl/v3",
 		"etcdutl": "go.etcd.io/etcd/etcdutl/v3",
 	})
+	if errors.Is(err, ErrNoSource) {
+		err = errors.New("this command builds etcd, which needs Sluice's source and Go\n" +
+			"Use 'go run ./bench' in a checkout, or set SLUICE_ETCD to a directory that contains etcd, etcdctl and " +
+			"etcdutl. To measure an etcd cluster that is already running, use 'bench --endpoints URLS'")
+	}
+	return t, err
 }
 
-// provide builds those of the programs, names with their packages, that dir does not have, from the module in a folder
+// Provide builds those of the programs, names with their packages, that dir does not have, from the module in a folder
 // below Root. A folder that has them all is only read: who names it may have no right to write there.
-func provide(dir, module string, programs map[string]string, flags ...string) error {
-	return provideWith(dir, programs, func(out, pkg string) error {
-		return build(filepath.Join(Root(), module), out, pkg, flags...)
+func Provide(dir, module string, programs map[string]string, flags ...string) error {
+	return ProvideWith(dir, programs, func(out, pkg string) error {
+		return Build(filepath.Join(Root(), module), out, pkg, flags...)
 	})
 }
 
-// provideWith is like provide, and calls compile to build each missing program.
-func provideWith(dir string, programs map[string]string, compile func(out, pkg string) error) error {
+// ProvideWith is like Provide, and calls compile to build each missing program.
+func ProvideWith(dir string, programs map[string]string, compile func(out, pkg string) error) error {
 	if missing, err := lacks(dir, programs); err != nil || !missing {
 		return err
 	}
@@ -140,7 +152,8 @@ func buildSluice() (string, error) {
 // ErrNoSource is returned when a program must be built, but Go or this module's source is missing.
 var ErrNoSource = errors.New("building needs Sluice's source and Go")
 
-func build(dir, out, pkg string, args ...string) error {
+// Build compiles pkg of the module in dir into the file out. args are flags of go build.
+func Build(dir, out, pkg string, args ...string) error {
 	_, noGo := exec.LookPath("go")
 	if _, noDir := os.Stat(dir); noGo != nil || noDir != nil || !filepath.IsAbs(dir) { // relative after -trimpath
 		return fmt.Errorf("build %s: %w", pkg, ErrNoSource)

@@ -1,10 +1,11 @@
-package process
+package need
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
 
+	"sluice/bench/programs"
 	"sluice/tests/testkit/external"
 )
 
@@ -19,7 +20,7 @@ func TestOnlyMissingSourcesAreUnavailable(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		return build(dir, filepath.Join(dir, "out"), ".")
+		return programs.Build(dir, filepath.Join(dir, "out"), ".")
 	}
 	for name, c := range map[string]struct {
 		err  error
@@ -29,8 +30,8 @@ func TestOnlyMissingSourcesAreUnavailable(t *testing.T) {
 		"no network":    {compile(`import _ "module.invalid/absent"`), true},
 		"no history":    {compileRelease("0123456789012345678901234567890123456789", "VARIABLE", "", ""), true},
 	} {
-		if c.err == nil || Unavailable(c.err) != c.want {
-			t.Errorf("%s: got %v, want an error with Unavailable = %t", name, c.err, c.want)
+		if c.err == nil || unavailable(c.err) != c.want {
+			t.Errorf("%s: got %v, want an error with unavailable = %t", name, c.err, c.want)
 		}
 	}
 }

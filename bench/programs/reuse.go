@@ -1,4 +1,4 @@
-package process
+package programs
 
 import (
 	"errors"
@@ -26,11 +26,11 @@ func buildDaemon(path string) error {
 		lock, err = lockDir(dir)
 	}
 	if err != nil { // no usable cache directory
-		return build(Root(), path, "./server", daemonFlags, daemonTags)
+		return Build(Root(), path, "./server", daemonFlags, daemonTags)
 	}
 	defer func() { _ = lock.Close() }() // nothing was written to it
 	cached := filepath.Join(dir, "sluice")
-	if err := build(Root(), cached, "./server", daemonFlags, daemonTags); err != nil {
+	if err := Build(Root(), cached, "./server", daemonFlags, daemonTags); err != nil {
 		return err
 	}
 	// Another process copies it: a child forked while this one had the file open would make it busy.
