@@ -44,11 +44,15 @@ func bypasses(file *ast.File) (uses []*ast.Ident) {
 // A member that bypasses the kit would ignore -tiny and -transport without failing.
 func TestTestsGetMembersFromTheKit(t *testing.T) {
 	root, files, scanned := programs.Root(), token.NewFileSet(), 0
+	var measuring []string // these measure the daemon with its own defaults
+	for _, dir := range []string{"bench", "tests/memory", "tests/outage", "tests/overhead"} {
+		measuring = append(measuring, filepath.Join(root, dir))
+	}
 	testkit.Check(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (path == filepath.Join(root, "bench") || path != root && entry.Name()[0] == '.'):
+		case entry.IsDir() && (slices.Contains(measuring, path) || path != root && entry.Name()[0] == '.'):
 			return filepath.SkipDir
 		case !strings.HasSuffix(path, "_test.go"):
 			return nil
