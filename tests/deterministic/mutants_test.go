@@ -85,7 +85,7 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		want: "does not advance",
 	}, {
 		name: "a new leader does not extend leases",
-		file: "stages/expire/core.go", old: ") + 2*c.electionTimeout", new: ")",
+		file: "stages/expire/core_checkpoint.go", old: "grace := 2 * c.electionTimeout", new: "grace := int64(0)",
 		want: "ended early",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
