@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"sluice/internal/releases"
+	"sluice/tests/testkit/releases"
 )
 
 func (u chartUser) installOnOneNode() {

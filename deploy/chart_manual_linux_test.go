@@ -7,8 +7,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"sluice/internal/releases"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/releases"
 )
 
 // chartManual is what a user of one version of the chart has: its README and a copy of its values.yaml. The chart

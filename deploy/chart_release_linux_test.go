@@ -10,9 +10,9 @@ import (
 	"filippo.io/age"
 
 	"sluice/bench/process"
-	"sluice/internal/releases"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/releases"
 	"sluice/tests/testkit/wait"
 )
 

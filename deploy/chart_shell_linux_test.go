@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/internal/releases"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
+	"sluice/tests/testkit/releases"
 	"sluice/tests/testkit/wait"
 )
 

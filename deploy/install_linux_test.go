@@ -11,12 +11,12 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/releases"
 	"sluice/server/config"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jaeger"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/releases"
 )
 
 // Installs Sluice from a clone and from a release archive, deletes the source, and follows the README with each.

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice/internal/releases"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/releases"
 	"sluice/tests/testkit/s3"
 )
 

@@ -19,9 +19,9 @@
 //  6. Find the cause of each failure in its table. One that does not recur can still be a fault of the product.
 //  7. Tag that commit with "v" and the version, run this command on it with your name and address in -maintainer, and
 //     publish the directory dist.
-//  8. In the next commit, start a new section "Unreleased". Add the release to internal/releases, where it takes over
-//     SLUICE_LATEST_RELEASE and its predecessor gets a variable of its own. Add the new names of server/embed to its
-//     released_test.go.
+//  8. In the next commit, start a new section "Unreleased". Add the release to tests/testkit/releases, where it takes
+//     over SLUICE_LATEST_RELEASE and its predecessor gets a variable of its own. Add the new names of server/embed to
+//     its released_test.go.
 //  9. For each file or format that the release has added, add a test that opens what it has stored to .ci/tiers.
 package main
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"sluice/bench/programs"
-	"sluice/internal/releases"
+	"sluice/tests/testkit/releases"
 )
 
 // host runs a bash script outside the guest, with args as $1 and so on.

@@ -15,10 +15,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/internal/releases"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/releases"
 )
 
 // uniqueWrites puts a new key every 20 ms through each of some members, without waiting for the earlier puts.

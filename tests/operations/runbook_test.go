@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/internal/releases"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/releases"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"os/exec"
 	"testing"
 
-	"sluice/internal/releases"
 	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/releases"
 )
 
 // ReleasedFile returns a file of a release from the git history. path begins at the repository's root.

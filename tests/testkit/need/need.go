@@ -12,8 +12,8 @@ import (
 
 	"sluice/bench/programs"
 	"sluice/internal/ports"
-	"sluice/internal/releases"
 	"sluice/tests/testkit/external"
+	"sluice/tests/testkit/releases"
 	"sluice/tests/testkit/s3"
 )
 

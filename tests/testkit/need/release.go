@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"sluice/bench/programs"
-	"sluice/internal/releases"
+	"sluice/tests/testkit/releases"
 )
 
 // buildRelease returns the daemon of a release, built from git history into the user's cache directory on first use.
