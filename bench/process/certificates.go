@@ -1,21 +1,16 @@
 package process
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"sluice/bench/process/certificates"
 )
 
 // Certify writes a CA and a certificate for 127.0.0.1 to dir, and returns the clients' configuration and the daemon's
@@ -24,24 +19,21 @@ func Certify(dir string, mutual bool) (*tls.Config, []string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("make certificates: %w", err)
 	}
-	ca, caKey, err := issue(filepath.Join(dir, "ca"), nil, nil)
+	ca, err := issue(filepath.Join(dir, "ca"), nil)
 	if err != nil {
 		return nil, nil, err
 	}
 	own := filepath.Join(dir, "member")
-	if _, _, err := issue(own, ca, caKey); err != nil {
+	member, err := issue(own, ca)
+	if err != nil {
 		return nil, nil, err
 	}
-	pair, err := tls.LoadX509KeyPair(own+".pem", own+".key")
-	if err != nil {
-		return nil, nil, fmt.Errorf("make certificates: %w", err)
-	}
 	roots := x509.NewCertPool()
-	roots.AddCert(ca)
+	roots.AddCert(ca.Leaf)
 	config := &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}
 	flags := []string{"--cert-file=" + own + ".pem", "--key-file=" + own + ".key"}
 	if mutual {
-		config.Certificates = []tls.Certificate{pair}
+		config.Certificates = []tls.Certificate{member.Certificate}
 		flags = append(flags, "--client-cert-auth", "--trusted-ca-file="+filepath.Join(dir, "ca.pem"))
 	}
 	return config, flags, nil
@@ -69,41 +61,15 @@ func RequireCertificates(c *Cluster, dir string) error {
 }
 
 // issue writes path.pem and path.key: an authority if ca is nil, else a certificate signed by ca.
-func issue(path string, ca *x509.Certificate, caKey *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func issue(path string, ca *certificates.Identity) (*certificates.Identity, error) {
+	id, err := certificates.Issue(ca, filepath.Base(path), time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour))
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a key: %w", err)
+		return nil, err
 	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: filepath.Base(path)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		KeyUsage:    x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	if ca == nil {
-		template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
-		template.ExtKeyUsage = nil
-		ca, caKey = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, ca, &key.PublicKey, caKey)
-	if err != nil {
-		return nil, nil, fmt.Errorf("make a certificate: %w", err)
-	}
-	certificate, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, nil, fmt.Errorf("make a certificate: %w", err)
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return nil, nil, fmt.Errorf("make a key: %w", err)
-	}
-	for file, block := range map[string]*pem.Block{
-		path + ".pem": {Type: "CERTIFICATE", Bytes: der}, path + ".key": {Type: "PRIVATE KEY", Bytes: secret},
-	} {
-		if err := os.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
-			return nil, nil, fmt.Errorf("write a certificate: %w", err)
+	for file, content := range map[string][]byte{path + ".pem": id.CertPEM, path + ".key": id.KeyPEM} {
+		if err := os.WriteFile(file, content, 0o600); err != nil {
+			return nil, fmt.Errorf("write a certificate: %w", err)
 		}
 	}
-	return certificate, key, nil
+	return id, nil
 }

@@ -2,21 +2,16 @@ package process
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"time"
 
+	"sluice/bench/process/certificates"
 	"sluice/internal/ports"
 )
 
@@ -65,26 +60,13 @@ func (a *APIServer) file(name string) string { return filepath.Join(a.dir, name)
 
 // writeKeys makes one key, which serves TLS and signs service accounts, its certificate, and the administrator.
 func (a *APIServer) writeKeys() (*x509.CertPool, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	id, err := certificates.Issue(nil, "kube-apiserver", time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour))
 	if err != nil {
-		return nil, fmt.Errorf("make a key: %w", err)
+		return nil, err
 	}
-	private, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		return nil, fmt.Errorf("encode the key: %w", err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		return nil, fmt.Errorf("make a certificate: %w", err)
-	}
-	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	for name, content := range map[string][]byte{
-		"key.pem":    pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: private}),
-		"cert.pem":   cert,
+		"key.pem":    id.KeyPEM,
+		"cert.pem":   id.CertPEM,
 		"tokens.csv": []byte(adminToken + ",admin,admin,system:masters\n"),
 	} {
 		if err := os.WriteFile(a.file(name), content, 0o600); err != nil {
@@ -92,7 +74,7 @@ func (a *APIServer) writeKeys() (*x509.CertPool, error) {
 		}
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(cert)
+	roots.AddCert(id.Leaf)
 	return roots, nil
 }
 

@@ -67,7 +67,7 @@ func TestImportsPointOneWay(t *testing.T) {
 				continue
 			}
 			toRank, toRoom := layer(to)
-			forTests := to == "bench/process" || to == "bench/programs" || toRoom == testkitRoom
+			forTests := strings.HasPrefix(to, "bench/process") || to == "bench/programs" || toRoom == testkitRoom
 			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
 			}

@@ -3,22 +3,17 @@ package pki
 
 import (
 	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"net"
 	"testing"
 	"time"
+
+	"sluice/bench/process/certificates"
 )
 
 // Identity is a certificate for 127.0.0.1 with its key, for tests. It can act as a server, a client and a CA.
-type Identity struct {
-	tls.Certificate
-	CertPEM, KeyPEM []byte
-}
+type Identity certificates.Identity
 
 // NewCA returns a self-signed identity that is valid for a day.
 func NewCA(t testing.TB, name string) *Identity {
@@ -35,34 +30,11 @@ func (ca *Identity) Issue(t testing.TB, name string) *Identity {
 // NewIdentity returns an identity with the common name given, signed by ca, or by itself if ca is nil.
 func NewIdentity(t testing.TB, ca *Identity, name string, from, until time.Time) *Identity {
 	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+	id, err := certificates.Issue((*certificates.Identity)(ca), name, from, until)
+	if err != nil {
+		t.Fatal(err)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(err)
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: name, Organization: []string{"test"}}, NotBefore: from, NotAfter: until,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: ca == nil, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-	}
-	parent, signer := template, key
-	if ca != nil {
-		parent, signer = ca.Leaf, ca.PrivateKey.(*ecdsa.PrivateKey)
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, signer)
-	must(err)
-	secret, err := x509.MarshalECPrivateKey(key)
-	must(err)
-	id := &Identity{
-		CertPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
-		KeyPEM:  pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: secret}),
-	}
-	id.Certificate, err = tls.X509KeyPair(id.CertPEM, id.KeyPEM)
-	must(err)
-	return id
+	return (*Identity)(id)
 }
 
 // Revoke returns a DER revocation list, signed by ca, of the given identities.
