@@ -3,14 +3,13 @@ package compare
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 
 	"github.com/prometheus/procfs/blockdevice"
-	"golang.org/x/sys/unix"
 
 	"sluice/bench/command/flags"
 	"sluice/bench/compare/store/scale"
 	"sluice/bench/launch"
+	"sluice/bench/launch/machine"
 	"sluice/bench/load/fleet"
 	"sluice/bench/process"
 )
@@ -49,14 +48,14 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 	if err := u.Check(); err != nil {
 		return err
 	}
-	procs := filepath.Join(*cgroup, "cgroup.procs")
-	if err := unix.Access(procs, unix.W_OK); *cgroup != "" && err != nil {
-		return fmt.Errorf("--cgroup: cannot write to %s: %w", procs, err)
+	group := machine.Cgroup(*cgroup)
+	if err := group.CheckAccess(); err != nil {
+		return fmt.Errorf("--cgroup: %w", err)
 	}
 	var before, after blockdevice.IOStats
 	u.AroundRestart = func(d *process.Daemon) (served func(), err error) {
 		if *cgroup != "" {
-			d.Under = []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, procs}
+			d.Under = group.Enter()
 			err = process.Evict(d.Dir) // pages that another cgroup has cached would not count against the limit
 		}
 		before = process.DeviceIO(d.Dir)

@@ -12,6 +12,7 @@ import (
 	"sluice/bench/launch"
 	"sluice/bench/process"
 	"sluice/bench/report/term"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -56,10 +57,8 @@ func supervise(ctx context.Context, c *launch.Cluster, out *term.Writer, traced 
 		case <-poll:
 			err = s.restartOne()
 		case d := <-c.Exits:
-			select {
-			case <-ctx.Done():
+			if !sleep.For(ctx, signalGrace) {
 				return nil
-			case <-time.After(signalGrace):
 			}
 			err = s.exited(d)
 		}

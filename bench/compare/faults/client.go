@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/load/loop"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -108,7 +109,7 @@ func (c *client) watch(ctx context.Context) {
 				}
 			}
 		}
-		if sleep(ctx, 100*time.Millisecond) != nil {
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return
 		}
 	}

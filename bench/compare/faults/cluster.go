@@ -17,7 +17,9 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"sluice/bench/compare/faults/network"
+	"sluice/bench/launch/machine"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 // role is an index of cluster.members.
@@ -110,12 +112,12 @@ func (c *cluster) launch(s setup, host network.Host) error {
 	}
 	c.cleanups = append(c.cleanups, m.Output.Close)
 	if s.row.millicores > 0 {
-		m.cgroup, err = newCgroup(s.row.millicores)
+		m.cgroup, err = machine.NewCPUCgroup(s.row.millicores)
 		if err != nil {
 			return err
 		}
-		c.cleanups = append(c.cleanups, m.cgroup.remove)
-		m.Under = m.cgroup.enter()
+		c.cleanups = append(c.cleanups, m.cgroup.Remove)
+		m.Under = m.cgroup.Enter()
 	}
 	m.Under = append(m.Under, c.network.Enter(host)...)
 	m.HoldSyncs(m.holdSync)
@@ -181,9 +183,7 @@ func (c *cluster) repair() (err error) {
 	for _, m := range c.members {
 		m.syncDelay.Store(0)
 		m.stalled.Store(false)
-		if m.cgroup != nil {
-			err = errors.Join(err, m.cgroup.lift())
-		}
+		err = errors.Join(err, m.cgroup.LiftCPULimit())
 		if m.down {
 			err = errors.Join(err, m.start())
 		} else {
@@ -195,7 +195,7 @@ func (c *cluster) repair() (err error) {
 
 // monitor samples the members until ctx ends.
 func (c *cluster) monitor(ctx context.Context) {
-	for sleep(ctx, 100*time.Millisecond) == nil {
+	for sleep.For(ctx, 100*time.Millisecond) {
 		for _, m := range c.members {
 			m.sample()
 		}

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/bench/compare/faults/network"
+	"sluice/internal/sleep"
 )
 
 // fault strikes a member. It need not undo anything, because cluster.repair does that when the row's time is up.
@@ -29,8 +30,8 @@ func pause(_ context.Context, _ *cluster, m *member) error { return m.Signal(sys
 func freezeRepeatedly(frozen, period time.Duration) fault {
 	return func(ctx context.Context, _ *cluster, m *member) error {
 		for end := time.Now().Add(usualDuration); time.Now().Before(end); {
-			err := errors.Join(m.Signal(syscall.SIGSTOP), sleep(ctx, frozen),
-				m.Signal(syscall.SIGCONT), sleep(ctx, period-frozen))
+			err := errors.Join(m.Signal(syscall.SIGSTOP), sleep.OrError(ctx, frozen),
+				m.Signal(syscall.SIGCONT), sleep.OrError(ctx, period-frozen))
 			if err != nil {
 				return err
 			}
@@ -94,7 +95,7 @@ func restartEach(ctx context.Context, c *cluster, last *member) error {
 		if err != nil {
 			return err
 		}
-		err = errors.Join(m.awaitServing(ctx), sleep(ctx, settling))
+		err = errors.Join(m.awaitServing(ctx), sleep.OrError(ctx, settling))
 		if err != nil {
 			return err
 		}
@@ -112,7 +113,7 @@ func moveLeader(times int) fault {
 				}
 				return err
 			})
-			err = errors.Join(err, sleep(ctx, time.Second))
+			err = errors.Join(err, sleep.OrError(ctx, time.Second))
 			if err != nil {
 				return err
 			}
@@ -131,7 +132,7 @@ func remove(ctx context.Context, c *cluster, m *member) error {
 		}
 		return err
 	})
-	return errors.Join(err, sleep(ctx, settling))
+	return errors.Join(err, sleep.OrError(ctx, settling))
 }
 
 // replace removes a member, and adds an empty one at the same address, first as a learner.
@@ -176,17 +177,8 @@ func retry(ctx context.Context, what string, try func(context.Context) error) er
 		if err == nil {
 			return nil
 		}
-		if sleep(ctx, 50*time.Millisecond) != nil {
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 	}
-}
-
-// sleep returns an error if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/compare/faults/network"
+	"sluice/bench/launch/machine"
 	"sluice/bench/process"
 )
 
@@ -26,7 +27,7 @@ type member struct {
 	host   network.Host
 	id     uint64
 	admin  *clientv3.Client // is not part of the load
-	cgroup *cgroup          // nil without a CPU limit
+	cgroup machine.Cgroup   // empty without a CPU limit
 
 	bytesMax int64 // of anonymous memory; sample kills the process above it
 

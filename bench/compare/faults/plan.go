@@ -62,11 +62,11 @@ func (p Plan) Lacks(r Row) error {
 	if r.millicores == 0 {
 		return nil
 	}
-	group, err := newCgroup(r.millicores)
+	group, err := machine.NewCPUCgroup(r.millicores)
 	if err != nil {
 		return err
 	}
-	return group.remove()
+	return group.Remove()
 }
 
 // job is one run, and the comparisons that use its result.

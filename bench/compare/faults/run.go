@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/launch/machine"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -99,7 +100,7 @@ func (r *run) strike(ctx context.Context) (w window, err error) {
 	for i, c := range r.clients { // staggered, so that the clients' calls do not coincide
 		c.send(ctx, sending, r.row.load, time.Now().Add(time.Duration(i)*11*time.Millisecond), &inFlight)
 	}
-	err = sleep(ctx, warmUp)
+	err = sleep.OrError(ctx, warmUp)
 	if err != nil {
 		return w, err
 	}
@@ -197,7 +198,7 @@ func await(ctx context.Context, limit time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !done() {
-		if sleep(ctx, 20*time.Millisecond) != nil {
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return false
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/load/loop"
+	"sluice/internal/sleep"
 )
 
 const longTTL = 3600
@@ -91,10 +92,7 @@ func expireLeases(ctx context.Context, s *session, n int) error {
 	if err != nil {
 		return err
 	}
-	select { // keep most of the idle time out of the measurement
-	case <-time.After(time.Duration(ttl) * time.Second / 3):
-	case <-ctx.Done():
-	}
+	sleep.For(ctx, time.Duration(ttl)*time.Second/3) // keep most of the idle time out of the measurement
 	return s.measure(ctx, func() (int, error) { return n, w.awaitEvents(n) })
 }
 

@@ -13,6 +13,7 @@ import (
 	"sluice/bench/launch"
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -86,10 +87,8 @@ func (s *session) measure(ctx context.Context, work func() (ops int, err error))
 func (s *session) awaitQuiet(ctx context.Context) (start, end time.Duration, err error) {
 	end, err = process.CPUTime(s.member.PID())
 	for i := 0; err == nil && i < quietAttempts; i++ {
-		select {
-		case <-time.After(quietTime):
-		case <-ctx.Done():
-			return 0, 0, ctx.Err()
+		if err := sleep.OrError(ctx, quietTime); err != nil {
+			return 0, 0, err
 		}
 		start = end
 		if end, err = process.CPUTime(s.member.PID()); end-start < quietCPU {

@@ -21,6 +21,7 @@ import (
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
+	"sluice/internal/sleep"
 )
 
 // sessionNice holds the nice value of the whole login session, including the members.
@@ -308,10 +309,5 @@ func (c *comparison) settle(ctx context.Context) error {
 	if c.quick {
 		pause = 50 * time.Millisecond
 	}
-	select {
-	case <-time.After(pause):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return sleep.OrError(ctx, pause)
 }

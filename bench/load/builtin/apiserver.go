@@ -9,6 +9,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/internal/sleep"
 )
 
 // The shape of kube-apiserver 1.34's traffic.
@@ -191,10 +193,8 @@ func (a *apiServer) compact(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read the revision: %w", err)
 		}
-		select {
-		case <-time.After(a.session.CompactEvery):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := sleep.OrError(ctx, a.session.CompactEvery); err != nil {
+			return err
 		}
 		if revision := now.Header.Revision; revision > compacted {
 			if _, err := c.Compact(ctx, revision); err != nil {

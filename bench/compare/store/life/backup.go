@@ -74,7 +74,7 @@ func (t *trial) runRestore(ctx context.Context, m *meter) error {
 	if t.isSluice() {
 		tool = []string{t.server.Program, "restore", "--mark-compacted=false"} // keeps the revision of the hash
 	}
-	words := slices.Concat(t.current.enter(), tool, []string{
+	words := slices.Concat(t.current.Enter(), tool, []string{
 		t.backupFile(), "--data-dir=" + d.Dir, "--name=" + d.Name,
 		"--initial-cluster=" + d.Name + "=" + d.Peer, "--initial-advertise-peer-urls=" + d.Peer,
 	})

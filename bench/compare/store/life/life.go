@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/compare/store/scale"
 	"sluice/bench/launch"
+	"sluice/bench/launch/machine"
 	"sluice/bench/process"
 	"sluice/bench/programs"
 	"sluice/bench/report/term"
@@ -83,7 +84,7 @@ type trial struct {
 	flags   []string        // the member's, without those of a single step
 	log     *os.File        // the member's
 	// The cgroups of the first member, the learner and the restored member, and the one that the member uses now.
-	first, joined, restored, current cgroup
+	first, joined, restored, current machine.Cgroup
 }
 
 // Run measures one server. It prints each row to out and passes it to report. After a step that failed, it continues
@@ -97,11 +98,11 @@ func (c Config) Run(ctx context.Context, server launch.Server, out *term.Writer,
 	if err := scale.CheckDisk(cmp.Or(c.Dir, os.TempDir()), t.data.fileBytes()*9/4+1<<30); err != nil {
 		return err
 	}
-	for _, g := range []*cgroup{&t.first, &t.joined, &t.restored} {
-		if *g, err = newCgroup(c.Cgroup, c.MemoryBytes); err != nil {
+	for _, g := range []*machine.Cgroup{&t.first, &t.joined, &t.restored} {
+		if *g, err = machine.NewMemoryCgroup(c.Cgroup, c.MemoryBytes); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, g.remove()) }()
+		defer func() { err = errors.Join(err, g.Remove()) }()
 	}
 	t.flags = append([]string{fmt.Sprint("--quota-backend-bytes=", 2*t.data.fileBytes()+2<<30)}, server.Flags...)
 	t.cluster, err = launch.New(launch.Config{

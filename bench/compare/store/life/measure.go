@@ -72,4 +72,6 @@ func (t *trial) measureMember(ctx context.Context, name string, work func(contex
 	}})
 }
 
-func (t *trial) kills() int { return t.first.kills() + t.joined.kills() + t.restored.kills() }
+func (t *trial) kills() int {
+	return t.first.MemoryKills() + t.joined.MemoryKills() + t.restored.MemoryKills()
+}

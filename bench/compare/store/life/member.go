@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/bench/launch"
+	"sluice/bench/launch/machine"
 	"sluice/bench/process"
 )
 
@@ -34,8 +35,8 @@ func exited(d *process.Daemon) bool {
 }
 
 // start runs the member in a cgroup, and waits for its first linearizable read. m may be nil.
-func (t *trial) start(ctx context.Context, g cgroup, m *meter, flags ...string) error {
-	t.member.Under, t.member.Extra = g.enter(), slices.Concat(t.flags, flags)
+func (t *trial) start(ctx context.Context, g machine.Cgroup, m *meter, flags ...string) error {
+	t.member.Under, t.member.Extra = g.Enter(), slices.Concat(t.flags, flags)
 	if err := t.member.Spawn(); err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func (t *trial) join(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = log.Close() }() // the process has its own descriptor
-	t.learner.Under, t.learner.Output = t.joined.enter(), log
+	t.learner.Under, t.learner.Output = t.joined.Enter(), log
 	t.notef("the learner serves at %s", t.learner.Client)
 	learner := newMeter()
 	err = t.measureMember(ctx, "join", func(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 
 	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 // clusterMembers is the size of the clusters that are measured.
@@ -62,7 +63,7 @@ func (m *Member) leader(ctx context.Context) (*process.Daemon, error) {
 		if err == nil {
 			return d, nil
 		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
+		if err := sleep.OrError(ctx, 50*time.Millisecond); err != nil {
 			return nil, fmt.Errorf("%s: %w", m.Name, process.ErrNoLeader)
 		}
 	}

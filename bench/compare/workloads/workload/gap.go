@@ -11,6 +11,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/internal/sleep"
 )
 
 // Clients that write while a leader is lost. Each has one write under way, and gives it up after a time of its
@@ -72,7 +74,7 @@ func (w *writers) run(ctx context.Context, n int, c *clientv3.Client) {
 				}
 			}
 		}
-		_ = pause(ctx, writePause) // the loop's condition looks at ctx
+		sleep.For(ctx, writePause) // the loop's condition looks at ctx
 	}
 }
 

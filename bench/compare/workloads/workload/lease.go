@@ -10,6 +10,7 @@ import (
 	"sluice/bench/load/lean"
 	"sluice/bench/load/loop"
 	"sluice/bench/stats"
+	"sluice/internal/sleep"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -177,10 +178,8 @@ func expiry(s Settings, leases int) Cell {
 			return nil, err
 		}
 		granted := time.Now()
-		select {
-		case <-time.After(time.Until(began.Add(life))):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := sleep.OrError(ctx, time.Until(began.Add(life))); err != nil {
+			return nil, err
 		}
 		conns, err := m.lean(ctx, puts.conns, nil)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"sluice/bench/load/lean"
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 )
 
 // shortKeys is the space of the short calls, far from all that long work reads.
@@ -91,7 +92,7 @@ func (l long) run(ctx context.Context, m *Member, s Settings, p *peaks) (Sample,
 		}
 	}
 	s.Ops = 0
-	if err := pause(ctx, time.Second); err != nil { // until what was written is flushed
+	if err := sleep.OrError(ctx, time.Second); err != nil { // until what was written is flushed
 		return nil, err
 	}
 	quiet, err := m.short(ctx, s, rate, false, nil)
@@ -148,15 +149,6 @@ func (l long) beside(
 	stop()
 	<-done
 	return short, took, errors.Join(err, failure)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // again makes one call after another over a lean connection until ctx ends, politely.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/internal/sleep"
 )
 
 // shortPuts and shortGets are the calls whose latency long work must not raise.
@@ -110,7 +112,7 @@ func expiring(n int) func(ctx context.Context, m *Member, begin func()) error {
 		if time.Now().After(due) {
 			return fmt.Errorf("%d leases were not granted within their life of %d s", n, ttl)
 		}
-		if err := pause(ctx, time.Until(due)); err != nil {
+		if err := sleep.OrError(ctx, time.Until(due)); err != nil {
 			return err
 		}
 		begin()

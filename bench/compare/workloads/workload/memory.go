@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"sluice/internal/sleep"
 )
 
 // settle is how long a member is left alone before its memory is read: time for a collection and for pages
@@ -12,10 +14,8 @@ const settle = 4 * time.Second
 
 // resident is the member's resident bytes once it has been left alone.
 func (m *Member) resident(ctx context.Context) (int64, error) {
-	select {
-	case <-time.After(settle):
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	if err := sleep.OrError(ctx, settle); err != nil {
+		return 0, err
 	}
 	u, err := readProcess(m.daemon.PID())
 	return u.resident, err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -71,7 +72,7 @@ func (l loss) trial(ctx context.Context, m *Member) (Sample, error) {
 		return nil, err
 	}
 	defer cli.Close()
-	if err := pause(ctx, quietTime); err != nil {
+	if err := sleep.OrError(ctx, quietTime); err != nil {
 		return nil, err
 	}
 	lease, err := grantOne(ctx, cli)
@@ -113,7 +114,7 @@ func (m *Member) recovered(ctx context.Context, lost *process.Daemon, mayLead bo
 	for {
 		leads := mayLead || m.otherLeads(ctx, lost)
 		now := time.Now()
-		if err := pause(ctx, afterTime); err != nil {
+		if err := sleep.OrError(ctx, afterTime); err != nil {
 			return fmt.Errorf("%s: %w in %v", m.Name, errNotRecovered, recoverBound)
 		}
 		if leads && w.acknowledged(now) {
@@ -172,7 +173,7 @@ func (h heldLease) watchOver(ctx context.Context, cli *clientv3.Client) (early, 
 				return 1, looked
 			}
 		}
-		_ = pause(ctx, lookTime/2) // the loop's condition looks at ctx
+		sleep.For(ctx, lookTime/2) // the loop's condition looks at ctx
 	}
 	return 0, looked
 }
@@ -241,7 +242,7 @@ func hasRevision(ctx context.Context, d *process.Daemon, last string, want *clie
 		if err == nil && got.Header.Revision >= want.Header.Revision && got.Count == want.Count {
 			return nil
 		}
-		if perr := pause(ctx, 5*time.Millisecond); perr != nil {
+		if perr := sleep.OrError(ctx, 5*time.Millisecond); perr != nil {
 			return fmt.Errorf("%s did not catch up in %v: %w\n%s", d.Name, joinBound, errors.Join(err, perr), d.Log())
 		}
 	}
@@ -257,7 +258,7 @@ func filledForJoin(n, size int) func(context.Context, *Member) error {
 		if err := fillIn(ctx, m, 0, n, size, max(1, n/joinEntries)); err != nil {
 			return err
 		}
-		return pause(ctx, settleTime)
+		return sleep.OrError(ctx, settleTime)
 	}
 }
 

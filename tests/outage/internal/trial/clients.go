@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"sluice/internal/sleep"
 	"sluice/tests/outage/internal/schedule"
 )
 
@@ -49,14 +50,14 @@ func (t *trial) startSlowClients(ctx context.Context, f *fault) error {
 		}
 		t.background.Go(func() {
 			slow.Watch(slowCtx, writtenKey)
-			for sleep(slowCtx, period/4) {
+			for sleep.For(slowCtx, period/4) {
 				_, _ = slow.Get(slowCtx, bulkPrefix, clientv3.WithPrefix()) // this client is the fault
 			}
 		})
 		p := t.newProbe("list", m, false)
 		for _, wait := range []time.Duration{time.Second, 2 * time.Second} {
 			t.work.Go(func() {
-				sleep(ctx, wait)
+				sleep.For(ctx, wait)
 				t.request(ctx, p, max(t.timeout, heavyTimeout), func(ctx context.Context) error {
 					_, err := m.client.Get(ctx, bulkPrefix, clientv3.WithPrefix())
 					return err
@@ -81,7 +82,7 @@ func (c *slowConn) Read(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(p)
 	c.readBytes += n
-	if !sleep(c.ctx, time.Duration(n)*time.Second/slowBytesPerSecond) {
+	if !sleep.For(c.ctx, time.Duration(n)*time.Second/slowBytesPerSecond) {
 		return 0, net.ErrClosed
 	}
 	return n, err
@@ -153,7 +154,7 @@ func (b *burster) send(ctx context.Context, probes []*probe, shape burst) {
 		})
 	}
 	started.Wait()
-	sleep(ctx, period)
+	sleep.For(ctx, period)
 	for _, m := range b.trial.members {
 		m.delaySyncs(shape.syncDelay)
 		defer m.delaySyncs(-shape.syncDelay)
@@ -192,7 +193,7 @@ func (t *trial) startRewriting(ctx context.Context, m *member) {
 	}
 	t.work.Go(func() {
 		deadline := time.Now().Add(t.patience)
-		for i := 0; i < rewriteRounds && time.Now().Before(deadline) && sleep(ctx, period/2); i++ {
+		for i := 0; i < rewriteRounds && time.Now().Before(deadline) && sleep.For(ctx, period/2); i++ {
 			t.request(ctx, p, max(t.timeout, heavyTimeout), round)
 		}
 	})

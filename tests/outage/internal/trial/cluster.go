@@ -13,6 +13,7 @@ import (
 
 	"sluice/bench/launch"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 	"sluice/tests/outage/internal/schedule"
 )
 
@@ -215,18 +216,8 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 		attempt, cancel := context.WithTimeout(ctx, 8*time.Second)
 		err := try(attempt)
 		cancel()
-		if err == nil || time.Now().After(deadline) || !sleep(ctx, 100*time.Millisecond) {
+		if err == nil || time.Now().After(deadline) || !sleep.For(ctx, 100*time.Millisecond) {
 			return err
 		}
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

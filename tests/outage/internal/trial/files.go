@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"sluice/internal/sleep"
 )
 
 // canary is the value that gets damaged. The load does not read it.
@@ -72,7 +74,7 @@ func (t *trial) copyDirectory(ctx context.Context, m *member) error {
 		if err := copyFiles(ctx, from, to, step.segments); err != nil {
 			return err
 		}
-		sleep(ctx, period)
+		sleep.For(ctx, period)
 	}
 	return nil
 }

@@ -20,6 +20,8 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"sluice/internal/sleep"
 )
 
 // probeFault makes four calls, a second apart.
@@ -27,7 +29,7 @@ func (t *trial) probeFault(ctx context.Context, kind string, m *member, call fun
 	p := t.newProbe(kind, m, false)
 	for i := range 4 {
 		t.work.Go(func() {
-			sleep(ctx, time.Duration(i+1)*time.Second)
+			sleep.For(ctx, time.Duration(i+1)*time.Second)
 			t.request(ctx, p, t.timeout, func(ctx context.Context) error { return call(ctx, m) })
 		})
 	}
@@ -128,7 +130,7 @@ func (t *trial) leakConnections(ctx context.Context, f *fault) error {
 			return err
 		}
 		_, _ = io.WriteString(conn, "GET /health HTTP/1.1\r\nHost: member\r\n\r\n") // the member may have closed it
-		sleep(ctx, 5*time.Millisecond)
+		sleep.For(ctx, 5*time.Millisecond)
 	}
 	t.probeFault(ctx, "liveness probe", m, checkLiveness)
 	return nil
@@ -189,7 +191,7 @@ func (t *trial) leaveWithWatchers(ctx context.Context, m *member) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	sleep(ctx, time.Second)
+	sleep.For(ctx, time.Second)
 	t.resetWatchDelays()
 	t.log("the client leaves")
 	_ = client.Close() // reports the cancellation that it causes

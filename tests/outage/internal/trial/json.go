@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"sluice/internal/sleep"
 	"sluice/tests/outage/internal/verdict"
 )
 
@@ -41,7 +42,7 @@ func (t *trial) sendJSON(ctx context.Context) {
 	for _, m := range t.members[:voters] {
 		for path, body := range bodies {
 			t.background.Go(func() {
-				sleep(ctx, period) // a signal takes effect a little later
+				sleep.For(ctx, period) // a signal takes effect a little later
 				if code, status := postJSON(ctx, m.Client+path, body); code != 0 {
 					t.log(fmt.Sprintf("%s at %s failed: code %d, status %d", path, m.Name, code, status))
 					t.jsonErrors.add(verdict.JSONError{Path: path, Code: code, Status: status})

@@ -13,6 +13,7 @@ import (
 
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
+	"sluice/internal/sleep"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/verdict"
 )
@@ -35,11 +36,11 @@ func (t *trial) changeLeaderUnderLeases(ctx context.Context, f *fault, count, ch
 	if err := t.startLeases(renewing, count, f.Fault == schedule.LeaseQueries); err != nil {
 		return err
 	}
-	sleep(ctx, crowdTTL/3)
+	sleep.For(ctx, crowdTTL/3)
 	t.work.Go(func() {
 		for i := 0; i < changes && failure == nil; i++ {
 			failure = t.freezeLeader(ctx)
-			sleep(ctx, crowdTTL+2*time.Second)
+			sleep.For(ctx, crowdTTL+2*time.Second)
 		}
 	})
 	return nil
@@ -52,7 +53,7 @@ func (t *trial) freezeLeader(ctx context.Context) error {
 	}
 	t.log("freezing " + m.Name)
 	err := m.signal(syscall.SIGSTOP)
-	sleep(ctx, leaderFrozen)
+	sleep.For(ctx, leaderFrozen)
 	return errors.Join(err, m.signal(syscall.SIGCONT))
 }
 
@@ -73,12 +74,12 @@ func (t *trial) startLeases(ctx context.Context, count int, queried bool) (err e
 			return err
 		}
 		t.background.Go(func() {
-			for wait := crowdTTL / 3; sleep(ctx, wait); wait = 500 * time.Millisecond {
+			for wait := crowdTTL / 3; sleep.For(ctx, wait); wait = 500 * time.Millisecond {
 				keepAlive(ctx, leases, id)
 			}
 		})
 		t.background.Go(func() {
-			for wait := rand.N(crowdTTL / 3); queried && sleep(ctx, wait); wait = crowdTTL / 3 {
+			for wait := rand.N(crowdTTL / 3); queried && sleep.For(ctx, wait); wait = crowdTTL / 3 {
 				t.request(ctx, queries[i%len(queries)], heavyTimeout, func(ctx context.Context) error {
 					_, err := leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: id})
 					return err
@@ -96,7 +97,7 @@ func keepAlive(ctx context.Context, leases pb.LeaseClient, id int64) {
 	stream, err := leases.LeaseKeepAlive(ctx, grpc.WaitForReady(true))
 	for err == nil && stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) == nil {
 		if _, err = stream.Recv(); err == nil {
-			sleep(ctx, crowdTTL/3)
+			sleep.For(ctx, crowdTTL/3)
 		}
 	}
 }

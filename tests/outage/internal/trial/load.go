@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"sluice/internal/sleep"
 	"sluice/tests/outage/internal/verdict"
 )
 
@@ -93,7 +94,7 @@ func (t *trial) repeat(
 ) {
 	p := t.newProbe(kind, m, true)
 	t.background.Go(func() {
-		for wait := offset; sleep(ctx, wait) && !m.removed.Load(); wait = period {
+		for wait := offset; sleep.For(ctx, wait) && !m.removed.Load(); wait = period {
 			if kind == verdict.Write && !t.awaitTurn(ctx, m) {
 				return
 			}
@@ -144,7 +145,7 @@ func (t *trial) readReplica(ctx context.Context, m *member) error {
 		if err != nil || response.Header.Revision >= want {
 			return err
 		}
-		if !sleep(ctx, period) {
+		if !sleep.For(ctx, period) {
 			return fmt.Errorf("at revision %d, want %d", response.Header.Revision, want)
 		}
 	}

@@ -3,6 +3,8 @@ package trial
 import (
 	"context"
 	"time"
+
+	"sluice/internal/sleep"
 )
 
 // restartIsolated restarts a member that then reaches no peer, and gives it time to open its client port regardless.
@@ -12,7 +14,7 @@ func (t *trial) restartIsolated(ctx context.Context, f *fault) error {
 	m.hold()
 	links.Isolate(m.Name)
 	err := m.release()
-	sleep(ctx, 10*time.Second-failover)
+	sleep.For(ctx, 10*time.Second-failover)
 	return err
 }
 
@@ -28,7 +30,7 @@ func (t *trial) restartBehindFirewall(ctx context.Context, f *fault) error {
 	m.hold()
 	links.Refuse(m.Name)
 	t.background.Go(func() {
-		for sleep(ctx, 10*time.Millisecond) { // the probes report failures
+		for sleep.For(ctx, 10*time.Millisecond) { // the probes report failures
 			t.background.Go(func() { _, _ = loaded.client.Put(ctx, "steady", "") })
 			t.background.Go(func() { _, _ = loaded.client.Get(ctx, "steady") })
 		}
@@ -47,9 +49,9 @@ func (t *trial) slowLinksOfMajority(ctx context.Context, f *fault) {
 	for _, d := range []time.Duration{2 * delay, delay} {
 		links.Delay(a.Name, b.Name, d)
 		links.Delay(b.Name, a.Name, d)
-		sleep(ctx, delay)
+		sleep.For(ctx, delay)
 	}
-	t.work.Go(func() { sleep(ctx, lasts-2*delay-t.timeout) })
+	t.work.Go(func() { sleep.For(ctx, lasts-2*delay-t.timeout) })
 	f.lift = func() error {
 		var leader *member
 		if await(ctx, t.patience, func() bool { leader = t.leader(ctx); return leader != nil }) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"syscall"
 	"time"
+
+	"sluice/internal/sleep"
 )
 
 const (
@@ -50,7 +52,7 @@ func (t *trial) pause(ctx context.Context, f *fault) error {
 	}
 	f.lift = func() error {
 		t.work.Go(func() {
-			sleep(ctx, resumed)
+			sleep.For(ctx, resumed)
 			_ = retry(ctx, t.patience, func(ctx context.Context) error { // the load reports other errors
 				err := renew(ctx, f.members[0], lease)
 				if errors.Is(err, errLeaseExpired) {

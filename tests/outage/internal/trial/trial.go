@@ -17,6 +17,7 @@ import (
 
 	"sluice/bench/launch"
 	"sluice/bench/launch/machine"
+	"sluice/internal/sleep"
 	"sluice/tests/outage/internal/schedule"
 	"sluice/tests/outage/internal/verdict"
 )
@@ -143,14 +144,14 @@ func (t *trial) prepare(ctx context.Context, abort context.CancelCauseFunc) erro
 	}
 	for _, m := range t.members {
 		t.background.Go(func() {
-			for sleep(ctx, 200*time.Millisecond) {
+			for sleep.For(ctx, 200*time.Millisecond) {
 				if err := m.supervise(); err != nil {
 					abort(fmt.Errorf("restart %s: %w", m.Name, err))
 				}
 			}
 		})
 		t.background.Go(func() {
-			for sleep(ctx, time.Second) {
+			for sleep.For(ctx, time.Second) {
 				_, _ = m.poll(ctx) // the member may be down
 			}
 		})
@@ -193,7 +194,7 @@ func (t *trial) awaitService(ctx context.Context, since time.Time, count int, li
 
 func await(ctx context.Context, limit time.Duration, done func() bool) bool {
 	for deadline := time.Now().Add(limit); !done(); {
-		if time.Now().After(deadline) || !sleep(ctx, 100*time.Millisecond) {
+		if time.Now().After(deadline) || !sleep.For(ctx, 100*time.Millisecond) {
 			return false
 		}
 	}
@@ -208,7 +209,7 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	t.resetWatchDelays()
 	var faults []*fault
 	for i, e := range t.scenario.Events {
-		sleep(ctx, time.Duration(i)*time.Second)
+		sleep.For(ctx, time.Duration(i)*time.Second)
 		f := &fault{Event: e, members: t.targets(e.Target)}
 		t.log("injecting " + string(e.Fault) + " on " + string(e.Target))
 		if err := t.inject(ctx, f); err != nil {
@@ -221,7 +222,7 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 		ph.from = ph.from.Add(failover)
 	}
 	t.sendJSON(ctx)
-	sleep(ctx, failover+t.window)
+	sleep.For(ctx, failover+t.window)
 	t.work.Wait()
 	ph.to = time.Now()
 	// The faults last until the observed requests have ended. Otherwise a blocked request would count as served.
@@ -271,7 +272,7 @@ func (t *trial) end(ctx context.Context, faults []*fault) (stuck string, err err
 				if err := t.restart(f); err != nil {
 					return "", fmt.Errorf("restart after %s: %w", f.Fault, err)
 				}
-				sleep(ctx, restarted)
+				sleep.For(ctx, restarted)
 			case schedule.Removed:
 				if err := t.remove(ctx, f.members[0]); err != nil {
 					stuck = err.Error()

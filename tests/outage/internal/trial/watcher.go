@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"sluice/internal/sleep"
 )
 
 // watcher keeps a gRPC watch open on one member, and measures how long its events take. The trial opens no JSON watch:
@@ -31,7 +33,7 @@ type write struct {
 
 // run watches until ctx ends. When a stream ends, the next one starts at the member's current revision.
 func (w *watcher) run(ctx context.Context, client *clientv3.Client) {
-	for w.follow(ctx, client); sleep(ctx, period); {
+	for w.follow(ctx, client); sleep.For(ctx, period); {
 		w.follow(ctx, client)
 	}
 }
