@@ -1,4 +1,4 @@
-// Package developer is the program that "go run ./bench" runs. It has the commands of "sluice bench", and adds those
+// Package benchmarks is the program that "go run ./bench" runs. It has the commands of "sluice bench", and adds those
 // that need a checkout, because they build etcd.
 package benchmarks
 

@@ -14,7 +14,7 @@ import (
 	"sluice/tests/testkit/need"
 )
 
-// The requests' timeout is longer than the test's patience, so only the interrupt can end them.
+// The requests' timeout is longer than the test's own, so only the interrupt can end them.
 func TestInterruptEndsARunWhoseClusterDoesNotRespond(t *testing.T) {
 	t.Parallel()
 	d := startMember(t, need.Sluice(t))

@@ -23,8 +23,8 @@ import (
 	"sluice/tests/testkit/wait"
 )
 
-// patience bounds every wait. It is far above what any step needs.
-const patience = wait.Limit
+// waitTimeout bounds every wait. It is far above what any step needs.
+const waitTimeout = wait.Limit
 
 // asDeveloper is the variable that makes this test binary run as "go run ./bench" does.
 const asDeveloper = "RUN_AS_BENCH"
@@ -97,7 +97,7 @@ func (p *program) finish(code int) string {
 	p.t.Helper()
 	select {
 	case <-p.exited:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		p.t.Fatalf("%v did not exit:\n%s%s", p.cmd.Args, &p.stdout, &p.stderr)
 	}
 	text := p.stderr.String() + p.stdout.String()
@@ -118,7 +118,7 @@ func (p *program) finish(code int) string {
 // await polls until done reports true, and fails if the program exits first.
 func (p *program) await(what string, done func() bool) {
 	p.t.Helper()
-	for deadline := time.After(patience); !done(); {
+	for deadline := time.After(waitTimeout); !done(); {
 		select {
 		case <-p.exited:
 			p.t.Fatalf("exited before %s:\n%s%s", what, &p.stdout, &p.stderr)
@@ -189,7 +189,7 @@ func plant(t *testing.T, c *clientv3.Client, prefix string) (check func()) {
 		must(t, err)
 	}
 	contents := func() string {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		keys, err := c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithLimit(10))
 		must(t, err)

@@ -1,4 +1,4 @@
-// Package large compares Sluice with etcd under the loads of large clusters. Only the bench program has these
+// Package compare compares Sluice with etcd under the loads of large clusters. Only the bench program has these
 // commands; the sluice program does not link them.
 package compare
 

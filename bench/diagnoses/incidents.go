@@ -11,11 +11,11 @@ import (
 	"sluice/tests/testkit/trials"
 )
 
-// incident is a situation that operators meet, with its own recipe and right answers. Its cluster has three or five
+// incident is a situation that operators meet, with its own recipe and right diagnoses. Its cluster has three or five
 // members, and its load is light unless draw says otherwise.
 type incident struct {
 	name fault
-	// draw completes the plan, including its right answers.
+	// draw completes the plan, including its right diagnoses.
 	draw      func(p *plan, rng *rand.Rand)
 	configure func(c *cluster, member int) error            // before the member starts; may be nil
 	prepare   func(ctx context.Context, f *injection) error // before the load; may be nil
@@ -63,7 +63,8 @@ func on[Name ~string](what Name, member int) trials.Cause {
 	return trials.Cause{Name: string(what), Members: []string{name(member)}}
 }
 
-// drawElection plans a fault of the leader that lasts longer than an election takes, and ends before the tools are asked.
+// drawElection plans a fault of the leader that lasts longer than an election takes, and ends before the tools are
+// asked.
 func drawElection(p *plan, rng *rand.Rand) {
 	p.delay, p.saturating = millis(rng, 2500, 5000), pick(rng, false, false, false, true)
 	p.askAfter = p.delay + millis(rng, 2000, 5000)

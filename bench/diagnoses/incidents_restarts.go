@@ -33,7 +33,7 @@ var restarts = []incident{
 	}},
 }
 
-// drawCrashes plans crashes of every member except the target. The right answers name a member that has crashed.
+// drawCrashes plans crashes of every member except the target. The right diagnoses name a member that has crashed.
 func drawCrashes(p *plan, rng *rand.Rand) {
 	p.delay, p.deadline = millis(rng, 1200, 2500), time.Second
 	var crashed []string

@@ -47,7 +47,7 @@ const (
 	finished     course = "finished "
 )
 
-// silentMember stands for the answer that a member which reports nothing is at fault.
+// silentMember stands for the diagnosis that a member which reports nothing is at fault.
 const silentMember = "etcd"
 
 var causes = map[fault]string{
@@ -226,7 +226,7 @@ func (p plan) all() []plan {
 
 func (p plan) hits(member int) bool { return p.target == everyone || p.target == member }
 
-// culprits returns the members that a right answer may name.
+// culprits returns the members that a right diagnosis may name.
 func (p plan) culprits() (names []string) {
 	for i := range p.members {
 		culprit := p.hits(i)
@@ -245,7 +245,7 @@ func (p plan) culprits() (names []string) {
 	return names
 }
 
-// causes returns the right answers. longest is the duration of the longest call.
+// causes returns the right diagnoses. longest is the duration of the longest call.
 func (p plan) causes(longest time.Duration) (right []trials.Cause) {
 	switch {
 	case p.incident != nil:

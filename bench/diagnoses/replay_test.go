@@ -12,7 +12,7 @@ import (
 	"sluice/tests/testkit/trials"
 )
 
-// With -v, it prints the answers that are not right.
+// With -v, it prints the diagnoses that are not right.
 func TestAdviceIsRightOrDoubtfulInTheRecordedTrials(t *testing.T) {
 	recorded, counts := trials.Recorded(t), map[score]float64{}
 	for _, trial := range recorded {
@@ -27,7 +27,7 @@ func TestAdviceIsRightOrDoubtfulInTheRecordedTrials(t *testing.T) {
 	}
 	t.Log(counts)
 	if n := float64(len(recorded)); counts[right] < rightMin*n || counts[wrong] > wrongMax*n {
-		t.Errorf("of %.0f answers: %v", n, counts)
+		t.Errorf("of %.0f diagnoses: %v", n, counts)
 	}
 }
 

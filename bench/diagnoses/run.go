@@ -16,12 +16,12 @@ type Config struct {
 	Seed                   uint64 // of the first trial
 	Step                   uint64 // between seeds; a multiple of Cycle repeats one situation
 	Trials                 int    // in which the clients must have felt the cause
-	Verbose                bool   // print the details of right answers too
+	Verbose                bool   // print the details of right diagnoses too
 	Out                    io.Writer
 	Record                 string // a file to which the trials are added; Program must have the build tag evidence
 }
 
-// The shares of the answers that are required to be right, and allowed to be wrong without doubt.
+// The shares of the diagnoses that are required to be right, and allowed to be wrong without doubt.
 const rightMin, wrongMax = 0.85, 0.03
 
 // Run runs trials and prints their scores. It returns an error if a tool misses the requirement.
@@ -87,7 +87,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if _, err := io.WriteString(cfg.Out, table); err != nil || missed == nil {
 		return err
 	}
-	return fmt.Errorf("too few right or too many wrong answers: %s", strings.Join(missed, ", "))
+	return fmt.Errorf("too few right or too many wrong diagnoses: %s", strings.Join(missed, ", "))
 }
 
 func (o outcome) text(verbose bool) string {

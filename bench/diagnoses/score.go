@@ -15,18 +15,18 @@ import (
 	"sluice/tests/testkit/trials"
 )
 
-// answer is a tool's diagnosis. The zero value says that it has found nothing.
-type answer struct {
+// diagnosis is a tool's result. The zero value says that it has found nothing.
+type diagnosis struct {
 	cause, member string
 	otherEnd      string // of a link
 	unsure        bool
 }
 
-func (a answer) String() string {
+func (a diagnosis) String() string {
 	return strings.TrimSpace(a.cause + " " + a.member + " " + a.otherEnd)
 }
 
-// score judges an answer.
+// score judges a diagnosis.
 type score string
 
 const (
@@ -35,7 +35,7 @@ const (
 	wrong     score = "WRONG" // and stated without doubt
 )
 
-// best returns the best score that an answer gets for any of the right causes.
+// best returns the best score that a diagnosis gets for any of the right causes.
 func best(causes []trials.Cause, judge func(trials.Cause) score) score {
 	s := wrong
 	for _, c := range causes {
@@ -46,8 +46,8 @@ func best(causes []trials.Cause, judge func(trials.Cause) score) score {
 	return s
 }
 
-// score judges the answer of the verdicts or the critical path.
-func (p plan) score(tool string, causes []trials.Cause, a answer) score {
+// score judges the diagnosis of the verdicts or the critical path.
+func (p plan) score(tool string, causes []trials.Cause, a diagnosis) score {
 	return best(causes, func(c trials.Cause) score {
 		if tool == byPath {
 			return p.scorePath(c, a)
@@ -60,7 +60,7 @@ func isHealthy(causes []trials.Cause) bool {
 	return causes[0].Name == trials.Healthy && !causes[0].Vague
 }
 
-func scoreCause(c trials.Cause, a answer) score {
+func scoreCause(c trials.Cause, a diagnosis) score {
 	if c.Name == silentMember && a.cause == cause.Unknown && slices.Contains(c.Members, a.member) {
 		a.cause = silentMember
 	}
@@ -82,12 +82,12 @@ func scoreCause(c trials.Cause, a answer) score {
 	return wrong
 }
 
-// votes is the time of the slow requests, by their answers.
-type votes map[answer]time.Duration
+// votes is the time of the slow requests, by their diagnoses.
+type votes map[diagnosis]time.Duration
 
 // winner returns the commonest named cause with its commonest member. There is none if its time is at most least, or a
 // quarter of the total.
-func (v votes) winner(least time.Duration) answer {
+func (v votes) winner(least time.Duration) diagnosis {
 	byCause, total, most := map[string]time.Duration{}, time.Duration(0), time.Duration(0)
 	for a, took := range v {
 		total += took
@@ -97,14 +97,14 @@ func (v votes) winner(least time.Duration) answer {
 		}
 	}
 	if most <= max(least, total/4) {
-		return answer{}
+		return diagnosis{}
 	}
-	return slices.MaxFunc(slices.Collect(maps.Keys(v)), func(a, b answer) int {
+	return slices.MaxFunc(slices.Collect(maps.Keys(v)), func(a, b diagnosis) int {
 		return slices.Compare([]time.Duration{byCause[a.cause], v[a]}, []time.Duration{byCause[b.cause], v[b]})
 	})
 }
 
-// rightShare returns the share of the time whose requests have a right answer.
+// rightShare returns the share of the time whose requests have a right diagnosis.
 func (p plan) rightShare(tool string, causes []trials.Cause, v votes) float64 {
 	var good, all time.Duration
 	for a, took := range v {
@@ -136,7 +136,7 @@ func (p plan) addVerdicts(v votes, member string, log []byte, since time.Time) {
 		}
 		if json.Unmarshal(line, &r) == nil && r.Msg == "slow request" && ofLoad(r.Method) && r.TS.After(since) {
 			took, _ := time.ParseDuration(r.Took) // a line without one counts for nothing
-			a := answer{cause: cmp.Or(r.Cause, cause.Of(r.Blame)), member: r.Where}
+			a := diagnosis{cause: cmp.Or(r.Cause, cause.Of(r.Blame)), member: r.Where}
 			switch {
 			case a.cause == cause.Network:
 				a.otherEnd = member
@@ -148,9 +148,9 @@ func (p plan) addVerdicts(v votes, member string, log []byte, since time.Time) {
 	}
 }
 
-// pathAnswer reads a trace as the manual says: it follows the critical path to its longest part. The answer's
+// pathDiagnosis reads a trace as the manual says: it follows the critical path to its longest part. The diagnosis's
 // cause is the kind of that span.
-func pathAnswer(t traces.Trace) answer {
+func pathDiagnosis(t traces.Trace) diagnosis {
 	type place struct{ member, span string }
 	path, times := t.CriticalPath(), map[place]time.Duration{}
 	var at place
@@ -174,11 +174,11 @@ func pathAnswer(t traces.Trace) answer {
 	case cause.Of(kind) != cause.Unknown:
 		kind = cause.Of(kind)
 	}
-	return answer{cause: kind, member: at.member}
+	return diagnosis{cause: kind, member: at.member}
 }
 
-// scorePath judges a result of pathAnswer.
-func (p plan) scorePath(c trials.Cause, a answer) score {
+// scorePath judges a result of pathDiagnosis.
+func (p plan) scorePath(c trials.Cause, a diagnosis) score {
 	onCulprit, between := c.Anywhere || slices.Contains(c.Members, a.member), a.cause == cause.Network
 	matches := false
 	switch {

@@ -30,7 +30,7 @@ var keywords = []struct{ pattern, cause string }{
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// findingWords gives the words of the findings that an incident can have as its right answer.
+// findingWords gives the words of the findings that an incident can have as its right diagnosis.
 var findingWords = map[condition.Kind]*regexp.Regexp{
 	condition.Unreachable: regexp.MustCompile("is not connected|not respond"),
 	condition.NoLeader:    regexp.MustCompile("There is no leader"),
@@ -40,7 +40,7 @@ var findingWords = map[condition.Kind]*regexp.Regexp{
 	condition.Restarts:    regexp.MustCompile("has restarted after a crash"),
 }
 
-// namesFinding reports whether the text of a finding is a right answer.
+// namesFinding reports whether the text of a finding is a right diagnosis.
 func namesFinding(causes []trials.Cause, text string) bool {
 	return slices.ContainsFunc(causes, func(c trials.Cause) bool {
 		words := findingWords[condition.Kind(c.Name)]
@@ -54,7 +54,7 @@ func isAmong(causes []trials.Cause, name string) bool {
 }
 
 // withMembers adds the members that a text names first. Doubt between two real causes is no doubt.
-func withMembers(causes []trials.Cause, a answer, text string) answer {
+func withMembers(causes []trials.Cause, a diagnosis, text string) diagnosis {
 	names := append(memberName.FindAllString(text, 2), "", "")
 	a.member = names[0]
 	if a.cause == cause.Network {
@@ -67,7 +67,7 @@ func withMembers(causes []trials.Cause, a answer, text string) answer {
 }
 
 // scoreSentence also requires the age of a cause that has ended, and none for one that lasts.
-func scoreSentence(c trials.Cause, a answer, sentence string) score {
+func scoreSentence(c trials.Cause, a diagnosis, sentence string) score {
 	s, ended := scoreCause(c, a), strings.Contains(sentence, " ago")
 	if s == right && (c.Lasts && ended || c.Ended && !ended) {
 		return wrong
@@ -90,7 +90,7 @@ func scoreAdvice(causes []trials.Cause, advice tune.Advice) score {
 }
 
 func scoreLoadAdvice(causes []trials.Cause, advice tune.Advice) score {
-	a, whole := answer{cause: string(advice.Bottleneck), unsure: advice.Unsure}, oneLine(advice.Text())
+	a, whole := diagnosis{cause: string(advice.Bottleneck), unsure: advice.Unsure}, oneLine(advice.Text())
 	sentence := cmp.Or(advice.Headline, advice.Summary)
 	if advice.Finding != "" && advice.Headline == "" { // a finding is a fact, but this one is not the cause
 		a.unsure = a.cause == cause.Unknown
@@ -123,7 +123,7 @@ func (p plan) scoreStatus(causes []trials.Cause, status string) score {
 	case isHealthy(causes):
 		return wrong
 	case ok && !p.admitsTrouble(status):
-		return best(causes, func(c trials.Cause) score { return scoreCause(c, answer{cause: "clients"}) })
+		return best(causes, func(c trials.Cause) score { return scoreCause(c, diagnosis{cause: "clients"}) })
 	case advises:
 		sentence = advice
 	case ok:
@@ -134,7 +134,7 @@ func (p plan) scoreStatus(causes []trials.Cause, status string) score {
 
 func scoreHeadline(causes []trials.Cause, sentence string) score {
 	sentence = oneLine(sentence)
-	a := answer{unsure: strings.HasPrefix(sentence, "Not sure")}
+	a := diagnosis{unsure: strings.HasPrefix(sentence, "Not sure")}
 	for _, k := range keywords {
 		if a.cause == "" && regexp.MustCompile(k.pattern).MatchString(sentence) {
 			a.cause = k.cause

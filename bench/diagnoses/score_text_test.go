@@ -14,7 +14,7 @@ func TestOnlyATieBetweenTwoRealCausesIsNoDoubt(t *testing.T) {
 		"Not sure: disk and leader cost about as much; the disk of m1 is the limit.":                  false,
 		"Not sure: the leader, m2, sends no measurements; the disk of m1 is the limit.":               true,
 	} {
-		if got := withMembers(causes, answer{unsure: true}, text); got.unsure != unsure {
+		if got := withMembers(causes, diagnosis{unsure: true}, text); got.unsure != unsure {
 			t.Errorf("%q: unsure is %v, want %v", text, got.unsure, unsure)
 		}
 	}

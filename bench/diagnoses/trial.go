@@ -23,7 +23,8 @@ const (
 	stallMin = 250 * time.Millisecond
 	// recordDelay is how long a call can take to appear in a member's record, which is read once a second.
 	recordDelay = 1200 * time.Millisecond
-	// stolenPercentMax is the CPU time that a hypervisor may take. More is a second cause, which the plan does not know.
+	// stolenPercentMax is the CPU time that a hypervisor may take. More is a second cause, which the plan does not
+	// know.
 	stolenPercentMax = 5
 	// The members usually export all parts of a trace within exportDelay. A part that waits for a database commit
 	// can take exportDelayMax.
@@ -54,7 +55,7 @@ type outcome struct {
 	silent                []string // the tools that were
 	hidesErrors           bool     // the status does
 	scores                map[string]score
-	causes                []trials.Cause // the right answers
+	causes                []trials.Cause // the right diagnoses
 	recorded              *trials.Trial  // if the trials are recorded
 }
 
@@ -241,7 +242,7 @@ func (c *cluster) pathVotes(from, to time.Time) votes {
 		root, _ := t.Root()
 		if root.End > from.UnixNano() && root.End < to.UnixNano() &&
 			root.Took() > 100*time.Millisecond && ofLoad(root.Name) {
-			v[pathAnswer(t)] += root.Took()
+			v[pathDiagnosis(t)] += root.Took()
 		}
 	}
 	return v

@@ -21,7 +21,7 @@ func TestOnlyTheDiskThatRequestsWaitForIsRight(t *testing.T) {
 			t.Errorf("through %s: got %v, want m2", name(called), p.culprits())
 		}
 	}
-	for a, want := range map[answer]score{
+	for a, want := range map[diagnosis]score{
 		{cause: cause.Disk, member: "m2"}:               right,
 		{cause: cause.Disk, member: "m3"}:               wrong,
 		{cause: cause.CPU, member: "m2"}:                wrong,

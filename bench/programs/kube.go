@@ -15,4 +15,3 @@ var kube = sync.OnceValues(Foreign{
 // cache folder the first time, which takes minutes. An environment variable SLUICE_KUBE_APISERVER names a
 // program to take instead.
 func KubeAPIServer() (string, error) { return kube() }
-

@@ -67,7 +67,7 @@ func newServer(name string, server trial.Server, host machine.Host, dir string) 
 		Name: name, Digest: fmt.Sprintf("%.8x", sha256.Sum256(program)),
 		Run: func(ctx context.Context, s schedule.Scenario, logs string, rerun bool) (verdict.Outcome, error) {
 			return trial.Run(ctx, trial.Config{
-				Scenario: s, Server: server, Host: host, Dir: dir, Logs: logs, Patient: rerun,
+				Scenario: s, Server: server, Host: host, Dir: dir, Logs: logs, Extended: rerun,
 			})
 		},
 	}, err

@@ -18,8 +18,8 @@ import (
 const (
 	// varies stands for the value of a setting on which the members disagree.
 	varies = "(varies)"
-	// restorePatience is how long restoring retries a member that is unreachable.
-	restorePatience = 15 * time.Second
+	// restoreTimeout is how long restoring retries a member that is unreachable.
+	restoreTimeout = 15 * time.Second
 )
 
 // live is the subject that changes the settings of a running cluster.
@@ -142,7 +142,7 @@ func (s *live) close(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
 	pending := slices.DeleteFunc(slices.Clone(s.members), func(m *liveMember) bool { return !m.touched })
 	var failures []error
-	for deadline := time.Now().Add(restorePatience); ; time.Sleep(500 * time.Millisecond) {
+	for deadline := time.Now().Add(restoreTimeout); ; time.Sleep(500 * time.Millisecond) {
 		failures = nil
 		pending = slices.DeleteFunc(pending, func(m *liveMember) bool {
 			err := s.restore(ctx, m)
@@ -161,7 +161,7 @@ func (s *live) close(ctx context.Context) error {
 // restore gives a member its original values. After a failure it looks the member up again, since it may have
 // restarted.
 func (s *live) restore(ctx context.Context, m *liveMember) error {
-	ctx, cancel := context.WithTimeout(ctx, restorePatience/3)
+	ctx, cancel := context.WithTimeout(ctx, restoreTimeout/3)
 	defer cancel()
 	_, err := m.Change(ctx, m.original)
 	if err != nil {

@@ -67,7 +67,7 @@ func (p *plane) rollOut(ctx context.Context, n int) error {
 
 // deploy writes a version of a deployment, and waits until all its pods are of that version and available.
 func (p *plane) deploy(ctx context.Context, method, path, name string, version int) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := p.send(ctx, method, path, fmt.Sprintf(deploymentJSON, name, replicas, version)); err != nil {
 		return err

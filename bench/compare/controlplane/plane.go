@@ -19,8 +19,8 @@ import (
 
 const (
 	kubernetesVersion = "1.34.3"
-	// patience bounds each wait for the control plane.
-	patience = 3 * time.Minute
+	// waitTimeout bounds each wait for the control plane.
+	waitTimeout = 3 * time.Minute
 )
 
 func findKubernetes(dir string) error {

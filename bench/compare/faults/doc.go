@@ -14,8 +14,8 @@
 //     member at its address.
 //   - killed, pauses, freezes, stutters: SIGKILL, or SIGSTOP for 3 s, for 0.3 s in every 2 s, or for 80 ms in 100.
 //   - disk-slow, disk-stalls: syncs take 100 ms longer, or none returns for 30 s.
-//   - long/: a stall of 5 minutes, with 1,000 reads a second and a memory limit of 256 MiB. These rows run only if --run
-//     contains "long/".
+//   - long/: a stall of 5 minutes, with 1,000 reads a second and a memory limit of 256 MiB. These rows run only if
+//     --run contains "long/".
 //   - vanishes: all packets are dropped, including the clients'. The process keeps running.
 //   - distant, link-narrow, loses: the member's link to its peers has a round trip of 100 ms, carries 2.5 Mbit/s each
 //     way (a follower's, 1 Mbit/s) with a buffer of 250 ms, or loses that percentage of the packets.
@@ -48,7 +48,7 @@
 // A rule is skipped if --beside leaves out what it compares with. Findings are not confirmed by a second run.
 //
 // The data is in memory, and a sync takes 1 ms. Each member has a network namespace, and this command routes all
-// packets between them. That needs nsenter and access to /dev/net/tun, and cpu-limit needs the right to create a
+// packets between them. That needs nsenter and access to /dev/net/tun, and cpu-limit needs permission to create a
 // cgroup. The router shares the cores with the members, so a busy machine makes every link slower and every flood
 // smaller. Take latencies only from a quiet machine.
 package faults

@@ -67,13 +67,13 @@ type Job struct {
 	background sync.WaitGroup
 	dialed     []*clientv3.Client // the workload's own connections
 
-	mu       sync.Mutex // guards below, which all clients or watchers write
-	calls    loop.Tally
-	events   stats.Histogram
-	waited   time.Duration // the sum of responses
-	fifths   []time.Time   // when each fifth of the responses was complete
-	window   *loop.Tally   // the current Second
-	answered time.Duration // from began until the latest response
+	mu        sync.Mutex // guards below, which all clients or watchers write
+	calls     loop.Tally
+	events    stats.Histogram
+	waited    time.Duration // the sum of responses
+	fifths    []time.Time   // when each fifth of the responses was complete
+	window    *loop.Tally   // the current Second
+	responded time.Duration // from began until the latest response
 }
 
 // Prepare does everything that should not be measured: it opens the connections, writes the keys to be read, and
@@ -115,7 +115,7 @@ func (j *Job) Run(seed uint64) (Result, error) {
 	seconds := j.countSeconds()
 	j.send(seed)
 	// The wait for a lost member's last requests to time out is not part of the run.
-	elapsed := max(j.answered, min(time.Since(j.began), j.spec.Duration))
+	elapsed := max(j.responded, min(time.Since(j.began), j.spec.Duration))
 	result := Result{Ops: j.calls.Succeeded, Failed: j.calls.Failed, Elapsed: elapsed, Latency: &j.calls.Latency}
 	result.Seconds = seconds()
 	if result.Ops == 0 {
@@ -201,7 +201,7 @@ func (j *Job) record(o loop.Outcome) {
 	j.calls.Add(o)
 	j.window.Add(o)
 	if o.Err == nil {
-		j.waited, j.answered = j.waited+o.Latency(), o.Ended.Sub(j.began)
+		j.waited, j.responded = j.waited+o.Latency(), o.Ended.Sub(j.began)
 		if fifth := j.spec.Ops / 5; fifth > 0 && j.calls.Succeeded%fifth == 0 {
 			j.fifths = append(j.fifths, o.Ended)
 		}

@@ -1,4 +1,4 @@
-// Package load generates load with the standard etcd client. All its keys are under one prefix.
+// Package builtin generates load with the standard etcd client. All its keys are under one prefix.
 package builtin
 
 import (
@@ -26,8 +26,8 @@ const (
 	fillBytesMax = 512 << 10
 	// deleteKeysMax bounds one delete request, so that cleaning up does not stall other clients.
 	deleteKeysMax = 1000
-	// cleanupPatience is how long cleaning up retries without progress, for example during an election.
-	cleanupPatience = 15 * time.Second
+	// cleanupTimeout is how long cleaning up retries without progress, for example during an election.
+	cleanupTimeout = 15 * time.Second
 )
 
 // Session is the load's connections to a cluster and the data that it has written there.
@@ -128,15 +128,15 @@ func (s *Session) Clean(ctx context.Context) error {
 
 // retryCleanStep repeats cleanStep until it succeeds, or the cluster has been unavailable for too long.
 func (s *Session) retryCleanStep(ctx context.Context) (done bool, err error) {
-	patient, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	cleanupCtx, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer giveUp()
 	defer s.afterGrace(giveUp)()
 	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
-		done, err = s.cleanStep(patient)
+		done, err = s.cleanStep(cleanupCtx)
 		switch {
-		case err == nil, time.Since(began) > cleanupPatience, errors.Is(err, rpctypes.ErrPermissionDenied):
+		case err == nil, time.Since(began) > cleanupTimeout, errors.Is(err, rpctypes.ErrPermissionDenied):
 			return done, err
-		case patient.Err() != nil:
+		case cleanupCtx.Err() != nil:
 			return false, errors.New("the cluster does not respond")
 		}
 	}

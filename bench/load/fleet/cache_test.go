@@ -9,7 +9,7 @@ import (
 	"sluice/tests/testkit/bubble"
 )
 
-// progressingStream answers each request with a notification of the next revision.
+// progressingStream responds to each request with a notification of the next revision.
 type progressingStream struct {
 	pb.Watch_WatchClient
 	t        *testing.T

@@ -20,8 +20,8 @@ const (
 	// A transaction of the fill stays below the default limits of the server.
 	fillOpsMax, fillBytesMax = 100, 512 << 10
 	fillWriters              = 4
-	// fillPatience is how long a transaction is retried, since a failed trial can leave the cluster with a backlog.
-	fillPatience = 2 * time.Minute
+	// fillTimeout is how long a transaction is retried, since a failed trial can leave the cluster with a backlog.
+	fillTimeout = 2 * time.Minute
 )
 
 // resize creates or deletes objects until the store has those of the model. It adds each object to done, and calls
@@ -132,7 +132,7 @@ func (f *filler) retry(ctx context.Context, txn *pb.TxnRequest) (int64, error) {
 		err = rpctypes.Error(err)
 		passing := code == codes.Unavailable || code == codes.DeadlineExceeded ||
 			errors.Is(err, rpctypes.ErrTooManyRequests)
-		if !passing || time.Since(began) > fillPatience {
+		if !passing || time.Since(began) > fillTimeout {
 			return 0, err
 		}
 		if err := sleep.OrError(ctx, 200*time.Millisecond); err != nil {

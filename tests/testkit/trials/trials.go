@@ -10,7 +10,7 @@
 // A recorded report contains the verdicts of its build. To record new trials, on quiet cores:
 //
 //	go build -tags evidence -o /tmp/sluice ./server
-//	SLUICE_PROGRAM=/tmp/sluice go run ./bench/advice -trials 100 -record tests/testkit/trials/trials.jsonl.zst
+//	SLUICE_PROGRAM=/tmp/sluice go run ./bench diagnoses --trials 100 --record tests/testkit/trials/trials.jsonl.zst
 package trials
 
 import (

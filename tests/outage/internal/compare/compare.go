@@ -22,7 +22,7 @@ import (
 type Server struct {
 	Name   string
 	Digest string // of the program
-	// Run writes its logs to the given directory. A rerun is more patient.
+	// Run writes its logs to the given directory. A rerun waits longer.
 	Run func(ctx context.Context, s schedule.Scenario, logs string, rerun bool) (verdict.Outcome, error)
 }
 

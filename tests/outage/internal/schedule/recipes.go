@@ -26,7 +26,7 @@ func Regressions() []Scenario {
 	}
 }
 
-// Recipes returns the scenarios whose faults need particular conditions: the regressions and their neighbours.
+// Recipes returns the scenarios whose faults need particular conditions: the regressions and similar cases.
 func Recipes() []Scenario {
 	return append(append(Regressions(), access()...),
 		recipe(CannotJoin, Leader, regions, 1024),

@@ -192,7 +192,7 @@ func (t *trial) startRewriting(ctx context.Context, m *member) {
 		return err
 	}
 	t.work.Go(func() {
-		deadline := time.Now().Add(t.patience)
+		deadline := time.Now().Add(t.recoveryTimeout)
 		for i := 0; i < rewriteRounds && time.Now().Before(deadline) && sleep.For(ctx, period/2); i++ {
 			t.request(ctx, p, max(t.timeout, heavyTimeout), round)
 		}

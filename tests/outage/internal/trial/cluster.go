@@ -194,7 +194,7 @@ func (t *trial) remove(ctx context.Context, m *member) error {
 		return o == m || o.removed.Load()
 	})
 	attempt := 0
-	err := retry(ctx, t.patience, func(ctx context.Context) error {
+	err := retry(ctx, t.recoveryTimeout, func(ctx context.Context) error {
 		attempt++
 		_, err := others[attempt%len(others)].client.MemberRemove(ctx, m.id)
 		if errors.Is(err, rpctypes.ErrMemberNotFound) {

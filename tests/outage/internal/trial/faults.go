@@ -180,7 +180,7 @@ func (t *trial) disturbSnapshots(ctx context.Context, f *fault, how process.Snap
 		t.store(ctx, "missed/", 60, 1), m.release()); err != nil {
 		return err
 	}
-	if err := retry(ctx, t.patience, func(context.Context) error {
+	if err := retry(ctx, t.recoveryTimeout, func(context.Context) error {
 		if links.DisturbedSnapshots(m.Name) == 0 {
 			return fmt.Errorf("no snapshot was sent to %s", m.Name)
 		}

@@ -48,7 +48,7 @@ func (t *trial) changeLeaderUnderLeases(ctx context.Context, f *fault, count, ch
 
 func (t *trial) freezeLeader(ctx context.Context) error {
 	var m *member
-	if !await(ctx, t.patience, func() bool { m = t.leader(ctx); return m != nil }) {
+	if !await(ctx, t.recoveryTimeout, func() bool { m = t.leader(ctx); return m != nil }) {
 		return process.ErrNoLeader
 	}
 	t.log("freezing " + m.Name)

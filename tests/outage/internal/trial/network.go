@@ -54,7 +54,7 @@ func (t *trial) slowLinksOfMajority(ctx context.Context, f *fault) {
 	t.work.Go(func() { sleep.For(ctx, lasts-2*delay-t.timeout) })
 	f.lift = func() error {
 		var leader *member
-		if await(ctx, t.patience, func() bool { leader = t.leader(ctx); return leader != nil }) {
+		if await(ctx, t.recoveryTimeout, func() bool { leader = t.leader(ctx); return leader != nil }) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			_, _ = leader.client.Put(ctx, "uncommitted", "") // times out

@@ -30,7 +30,7 @@ func (t *trial) restartInTurn(ctx context.Context, f *fault) {
 			if err = m.release(); err != nil {
 				return
 			}
-			t.awaitService(ctx, time.Now(), 1, t.patience)
+			t.awaitService(ctx, time.Now(), 1, t.recoveryTimeout)
 		}
 	})
 }
@@ -53,7 +53,7 @@ func (t *trial) pause(ctx context.Context, f *fault) error {
 	f.lift = func() error {
 		t.work.Go(func() {
 			sleep.For(ctx, resumed)
-			_ = retry(ctx, t.patience, func(ctx context.Context) error { // the load reports other errors
+			_ = retry(ctx, t.recoveryTimeout, func(ctx context.Context) error { // the load reports other errors
 				err := renew(ctx, f.members[0], lease)
 				if errors.Is(err, errLeaseExpired) {
 					t.leaseLost.Store(true)

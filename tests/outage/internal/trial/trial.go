@@ -35,7 +35,7 @@ type Config struct {
 	Host     machine.Host
 	Dir      string // parent of the temporary data directories
 	Logs     string // directory for the members' logs and the timeline
-	Patient  bool   // observe and wait twice as long
+	Extended bool   // observe and wait twice as long
 }
 
 const (
@@ -43,8 +43,8 @@ const (
 	failover = 3 * time.Second
 	window   = 3 * time.Second
 	timeout  = 3 * time.Second
-	// patience is how long service may take to return before it counts as needing an operator.
-	patience = 15 * time.Second
+	// recoveryTimeout is how long service may take to return before it counts as needing an operator.
+	recoveryTimeout = 15 * time.Second
 	// restarted is how long a fault continues after its target was restarted.
 	restarted = 1500 * time.Millisecond
 
@@ -52,12 +52,12 @@ const (
 )
 
 type trial struct {
-	scenario                  schedule.Scenario
-	server                    Server
-	host                      machine.Host
-	needs                     needs
-	dir, logs                 string
-	window, timeout, patience time.Duration
+	scenario                         schedule.Scenario
+	server                           Server
+	host                             machine.Host
+	needs                            needs
+	dir, logs                        string
+	window, timeout, recoveryTimeout time.Duration
 
 	cluster  *launch.Cluster
 	members  []*member // the leader, two followers and perhaps a learner
@@ -86,15 +86,15 @@ type trial struct {
 func Run(ctx context.Context, cfg Config) (outcome verdict.Outcome, err error) {
 	t := &trial{
 		scenario: cfg.Scenario, server: cfg.Server, host: cfg.Host, needs: needsOf(cfg.Scenario), logs: cfg.Logs,
-		patience: patience,
+		recoveryTimeout: recoveryTimeout,
 	}
 	// A write takes several syncs in sequence.
 	t.window, t.timeout = window+18*t.needs.syncDelay+t.needs.longer, timeout+2*t.needs.syncDelay+t.needs.longer
 	if t.scenario.HasApplications() {
 		t.window += sessionTTL
 	}
-	if cfg.Patient {
-		t.window, t.patience = 2*t.window, 2*t.patience
+	if cfg.Extended {
+		t.window, t.recoveryTimeout = 2*t.window, 2*t.recoveryTimeout
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer func() {
@@ -237,7 +237,7 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	t.log("the faults have ended")
 	t.writePause.Store(0)
 	ph.ended = time.Now()
-	t.awaitService(ctx, ph.ended, streak, t.patience)
+	t.awaitService(ctx, ph.ended, streak, t.recoveryTimeout)
 	t.work.Wait()
 	t.log("done")
 	ph.now = time.Now()
