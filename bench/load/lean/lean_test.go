@@ -3,13 +3,8 @@ package lean
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
-	"math/big"
 	"net"
 	"net/http"
 	"testing"
@@ -25,6 +20,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"sluice/tests/testkit/pki"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -66,7 +63,8 @@ func (store) Put(_ context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
 
 // serve runs the store on three kinds of server: grpc-go, grpc-go with TLS, and net/http with TLS.
 func serve(t *testing.T) map[string]func(*testing.T) *Conn {
-	certificate, pool := selfSigned(t)
+	ca := pki.NewCA(t, "ca")
+	certificate, pool := ca.Certificate, ca.TLS(ca).RootCAs
 	config := &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2"}}
 	listen := func() net.Listener {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -102,28 +100,6 @@ func serve(t *testing.T) map[string]func(*testing.T) *Conn {
 	return map[string]func(*testing.T) *Conn{
 		"grpc": dial(plain, nil), "grpc+tls": dial(secure, roots), "http+tls": dial(web, roots),
 	}
-}
-
-func selfSigned(t *testing.T) (tls.Certificate, *x509.CertPool) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	certificate, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(certificate)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
 }
 
 func message(t *testing.T, m proto.Message) []byte {
