@@ -6,7 +6,7 @@
 //
 //	go run ./bench/mailboxes
 //	go run ./bench/mailboxes -only watchers -set mailbox-watch=1,mailbox-watch=16 -rounds 9
-package main
+package mailboxes
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package compare
+package store
 
 import (
 	"io"

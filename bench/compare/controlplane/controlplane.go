@@ -15,7 +15,7 @@
 //
 // With -lists, it measures consistent lists instead: one client lists a config map every 20 to 40 ms, beside 50
 // updates of a secret per second. The API server uses one member, then a follower among three, then all three.
-package main
+package controlplane
 
 import (
 	"cmp"

@@ -30,7 +30,7 @@
 //
 // The other scenarios stall one volume once per turn. They count the calls that were due during the stall, except in
 // its last 100 ms. A call has waited if it took 100 ms or more.
-package main
+package stalls
 
 import (
 	"context"
