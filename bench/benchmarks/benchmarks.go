@@ -3,50 +3,55 @@
 package benchmarks
 
 import (
-	"context"
 	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"sluice/bench/command"
 	"sluice/bench/command/host"
-	"sluice/bench/compare"
+	"sluice/bench/compare/controlplane"
 	"sluice/bench/compare/faults"
+	"sluice/bench/compare/fleet"
+	"sluice/bench/compare/idle"
+	"sluice/bench/compare/latency"
+	"sluice/bench/compare/lifecycle"
 	"sluice/bench/compare/shapes"
-	"sluice/bench/compare/store/scale"
+	"sluice/bench/compare/stalls"
+	"sluice/bench/compare/store"
+	"sluice/bench/compare/tracing"
 	"sluice/bench/compare/workloads"
 	"sluice/bench/diagnoses"
+	"sluice/bench/mailboxes"
 	"sluice/bench/programs"
 )
 
+// commands is the source of the dispatch, the help pages and the error about an unknown command.
 var commands = []host.Command{
-	{Name: "compare", Summary: "compare Sluice with etcd", Run: runCompare},
-	{Name: "interference", Summary: "measure short requests during long operations", Run: workloads.Interference},
+	{Name: "compare", Summary: "compare Sluice with etcd on every workload", Run: workloads.Run},
+	{Name: "compare controlplane", Summary: "check the apiserver workload against Kubernetes", Run: controlplane.Run},
+	{Name: "compare faults", Summary: "measure what each fault costs", Run: faults.Run},
+	{Name: "compare fleet", Summary: "run the load of a Kubernetes cluster", Run: fleet.Run},
+	{Name: "compare idle", Summary: "measure three idle members", Run: idle.Run},
+	{Name: "compare interference", Summary: "measure short requests during long operations", Run: workloads.Interference},
+	{Name: "compare latency", Summary: "measure put latency at fixed rates", Run: latency.Run},
+	{Name: "compare lifecycle", Summary: "found a cluster and replace a member", Run: lifecycle.Run},
+	{Name: "compare lists", Summary: "measure consistent lists through kube-apiserver", Run: controlplane.Lists},
+	{Name: "compare shapes", Summary: "look for unusual loads that cost more than on etcd", Run: shapes.Run},
+	{Name: "compare stalls", Summary: "measure latency on volumes that stall", Run: stalls.Run},
+	{Name: "compare store", Summary: "restart and compact a store of millions of keys", Run: store.Run},
+	{Name: "compare tracing", Summary: "measure the cost of tracing every request", Run: tracing.Run},
 	{Name: "diagnoses", Summary: "score the diagnoses on hidden faults", Run: diagnoses.Command},
-	{Name: "shapes", Summary: "look for unusual loads that cost more than on etcd", Run: shapes.Run},
-	{Name: "scale", Summary: "measure a store of millions of keys", Run: scale.Run},
+	{Name: "mailboxes", Summary: "measure what each mailbox size trades", Run: mailboxes.Run},
 }
 
 // Main runs a command line, and returns the exit status.
 func Main(args []string) int {
 	defer programs.CleanUp()
 	h := host.Host{
-		Bench: "bench", Local: "bench local", Stdout: os.Stdout, Stderr: os.Stderr,
-		Program: sluice, Etcd: programs.Etcd, Commands: commands,
+		Bench: "bench", Local: "bench local", Stdout: os.Stdout, Stderr: os.Stderr, Program: sluice, Commands: commands,
 	}
 	return command.Run("bench", h, command.Dispatch, args)
-}
-
-func runCompare(ctx context.Context, h host.Host, args []string) error {
-	if len(args) > 0 && args[0] == "faults" {
-		return faults.Run(ctx, h, args[1:])
-	}
-	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		return compare.Compare(ctx, h, args)
-	}
-	return workloads.Run(ctx, h, args)
 }
 
 // sluice returns the program to measure: SLUICE_PROGRAM, a build of the source, or else an installed one.

@@ -37,11 +37,15 @@ func Dispatch(ctx context.Context, h host.Host, args []string) error {
 	for _, c := range h.Commands {
 		commands[c.Name] = c.Run
 	}
-	if command, ok := commands[args[0]]; ok {
-		return command(ctx, h, args[1:])
+	name, args := args[0], args[1:]
+	if len(h.Listed(name+" ")) > 0 && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		name, args = name+" "+args[0], args[1:]
+	}
+	if command, ok := commands[name]; ok {
+		return command(ctx, h, args)
 	}
 	return flags.Invalid(fmt.Errorf("unknown command %q: choose from %s",
-		args[0], strings.Join(slices.Sorted(maps.Keys(commands)), ", ")))
+		name, strings.Join(slices.Sorted(maps.Keys(commands)), ", ")))
 }
 
 // Run runs a command and returns the exit code. name prefixes error messages. Signals after the first are ignored, so

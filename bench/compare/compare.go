@@ -1,10 +1,11 @@
-// Package compare compares Sluice with etcd under the loads of large clusters. Only the bench program has these
-// commands; the sluice program does not link them.
+// Package compare has what the comparisons of Sluice with etcd share: the common flags, the servers, paired runs and
+// the table of ratios. Each comparison is a package below it. The sluice program links none of them.
 package compare
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	goruntime "runtime"
 	"slices"
@@ -14,160 +15,153 @@ import (
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
 	"sluice/bench/launch"
-	"sluice/bench/load/fleet"
-	"sluice/bench/report/chart"
+	"sluice/bench/programs"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
 
-// requestTimeout is the default of sluice bench.
-const requestTimeout = 30 * time.Second
-
-// Compare runs the comparison that its first argument names.
-func Compare(ctx context.Context, h host.Host, args []string) error {
-	switch c := (&comparison{Host: h}); args[0] {
-	case "fleet":
-		return c.fleet(ctx, args[1:])
-	case "latency":
-		return c.latency(ctx, args[1:])
-	case "tracing":
-		return c.tracing(ctx, args[1:])
-	case "store":
-		return c.store(ctx, args[1:])
-	case "lifecycle":
-		return c.lifecycle(ctx, args[1:])
-	case "idle":
-		return c.idle(ctx, args[1:])
-	}
-	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, lifecycle, idle, store, tracing, "+
-		"or give only flags", args[0])
-}
-
-// comparison is what the commands share.
-type comparison struct {
+// Comparison is one invocation of a command.
+type Comparison struct {
 	host.Host
-	pairs                  int
-	alone                  bool
-	dir, save              string
-	sluiceFlags, etcdFlags []string
+	// The common flags. Pairs may be given another default before Parse.
+	Pairs                  int
+	Alone                  bool
+	Control, Dir, JSON     string
+	SluiceFlags, EtcdFlags []string
 
-	out      *term.Writer
-	progress *term.Progress
-	results  results
-	volumes  fleet.Volumes // nil without --volume
+	Out      *term.Writer
+	Progress *term.Progress
+	Results  Results
 }
 
-// results is the saved form of a comparison.
-type results struct {
+// Results is the saved form of a comparison.
+type Results struct {
 	Format int
 	Began  time.Time
 	Load   string
 	CPUs   int
-	Runs   []run
+	Runs   []Run
 }
 
-func newResults(load string) results {
-	return results{Format: saved.Format, Began: time.Now().UTC(), Load: load, CPUs: goruntime.NumCPU()}
-}
-
-// run is one server's outcome in one pair.
-type run struct {
+// Run is one server's outcome in one pair.
+type Run struct {
 	Server  string
 	Flags   []string `json:",omitempty"`
-	Figures []fleet.Figure
-	Fleet   *fleet.Result `json:",omitempty"`
+	Figures []Figure
+	Fleet   any `json:",omitempty"` // the whole result of the fleet workload
 }
 
-// parse adds the shared flags to f, and reads the command line.
-func (c *comparison) parse(f *flags.Set, args []string) error {
-	f.IntVar(&c.pairs, "pairs", 1, "`number` of runs on each server, in alternating order")
-	f.BoolVar(&c.alone, "alone", false, "measure only Sluice")
-	f.StringVar(&c.dir, "dir", "", "create the temporary data directories in this `directory`")
-	f.StringVar(&c.save, "json", "", "save the results to this `file` after each run")
-	etcdFlags := f.String("etcd-flags", "", "space-separated `flags` for etcd")
+// Figure is a number by which runs are compared. It is 0 if it was not measured.
+type Figure struct {
+	Name  string
+	Value float64
+}
+
+// New returns a comparison and its empty set of flags. name follows "compare" on the command line.
+func New(h host.Host, name, about string) (*Comparison, *flags.Set) {
+	command := strings.TrimSpace(h.Bench + " compare " + name)
+	c := &Comparison{Host: h, Pairs: 1, Out: term.NewWriter(h.Stdout), Progress: term.NewProgress(h.Stderr)}
+	return c, flags.New(command, "Usage: "+command+" [flags]\n\n"+about)
+}
+
+// Parse adds the common flags to f, except the named ones, and reads the command line.
+func (c *Comparison) Parse(f *flags.Set, args []string, without ...string) error {
+	var common flag.FlagSet
+	common.IntVar(&c.Pairs, "pairs", c.Pairs, "`number` of runs on each server, in alternating order")
+	common.BoolVar(&c.Alone, "alone", false, "leave out etcd")
+	common.StringVar(&c.Control, "control", "",
+		"also measure this `program`: another build of Sluice, or \"self\" to see the noise")
+	common.StringVar(&c.Dir, "dir", "", "create the temporary data directories in this `directory`")
+	common.StringVar(&c.JSON, "json", "", "save the results to this `file`")
+	etcdFlags := common.String("etcd-flags", "", "space-separated `flags` for etcd")
+	common.VisitAll(func(one *flag.Flag) {
+		if !slices.Contains(without, one.Name) {
+			f.Var(one.Value, one.Name, one.Usage)
+		}
+	})
 	sluiceFlags := f.Member()
 	if err := f.Read(args, c.Stdout); err != nil {
 		return err
 	}
-	if c.pairs < 1 {
-		return errors.New("--pairs must be at least 1")
+	if c.Pairs < 1 {
+		return flags.Invalid(errors.New("--pairs must be at least 1"))
 	}
-	c.sluiceFlags, c.etcdFlags = sluiceFlags(), strings.Fields(*etcdFlags)
-	c.out, c.progress = term.NewWriter(c.Stdout), term.NewProgress(c.Stderr)
-	return nil
+	c.SluiceFlags, c.EtcdFlags = sluiceFlags(), strings.Fields(*etcdFlags)
+	return saved.CheckWritable(c.JSON)
 }
 
-// servers returns Sluice and, without --alone, etcd.
-func (c *comparison) servers() ([]launch.Server, error) {
-	servers, err := launch.Servers(c.Host, c.sluiceFlags, c.alone)
-	if err == nil && !c.alone {
-		servers[1].Flags = c.etcdFlags
+// Servers returns "Sluice", then "etcd" unless --alone is given, and then "control" if --control is.
+func (c *Comparison) Servers() ([]launch.Server, error) {
+	sluice, err := c.Program()
+	if err != nil {
+		return nil, err
 	}
-	return servers, err
+	servers := []launch.Server{{Name: "Sluice", Program: sluice, Flags: c.SluiceFlags}}
+	if !c.Alone {
+		tools, err := programs.Oracle()
+		if err != nil {
+			return nil, err
+		}
+		servers = append(servers, launch.Server{Name: "etcd", Program: tools.Etcd, Flags: c.EtcdFlags})
+	}
+	if c.Control != "" {
+		control := launch.Server{Name: "control", Program: c.Control, Flags: c.SluiceFlags}
+		if c.Control == "self" {
+			control.Program = sluice
+		}
+		servers = append(servers, control)
+	}
+	return servers, nil
 }
 
-// each measures the servers in pairs, and prints the ratios. After a run that failed, the others still take place.
-func (c *comparison) each(ctx context.Context, load string, measure func(launch.Server) (run, error)) error {
-	servers, err := c.servers()
+// Config describes count members of a server under --dir. The server's flags override the given ones.
+func (c *Comparison) Config(s launch.Server, count int, flags ...string) launch.Config {
+	return launch.Config{Program: s.Program, Count: count, Parent: c.Dir, Flags: slices.Concat(flags, s.Flags)}
+}
+
+// Begin starts the results of the described load.
+func (c *Comparison) Begin(load string) {
+	c.Results = Results{Format: saved.Format, Began: time.Now().UTC(), Load: load, CPUs: goruntime.NumCPU()}
+}
+
+// Add appends a server's run to the results, and saves them.
+func (c *Comparison) Add(s launch.Server, r Run) error {
+	r.Server, r.Flags = s.Name, s.Flags
+	c.Results.Runs = append(c.Results.Runs, r)
+	return saved.Write(c.JSON, &c.Results)
+}
+
+// Each measures the servers in pairs, and prints the ratios. After a run that failed, the others still take place.
+// After an interrupt, the table has the runs so far.
+func (c *Comparison) Each(ctx context.Context, load string, measure func(launch.Server) (Run, error)) error {
+	servers, err := c.Servers()
 	if err != nil {
 		return err
 	}
-	c.results = newResults(load)
-	c.out.Linef("%s", load)
-	for pair, order := range stats.Rounds(c.pairs, servers...) {
+	c.Begin(load)
+	c.Out.Linef("%s", load)
+	runs := term.Count(c.Pairs, "run")
+rounds:
+	for pair, order := range stats.Rounds(c.Pairs, servers...) {
 		for _, server := range order {
-			c.out.Linef("\n%s, run %d of %d", server.Name, pair+1, c.pairs)
+			c.Out.Linef("\n%s, run %d of %d", server.Name, pair+1, c.Pairs)
 			r, runErr := measure(server)
-			c.progress.Clear()
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			if runErr != nil {
+			c.Progress.Clear()
+			switch {
+			case ctx.Err() != nil:
+				err, runs = errors.Join(err, ctx.Err()), "the runs so far"
+				break rounds
+			case runErr != nil:
 				err = errors.Join(err, fmt.Errorf("%s: %w", server.Name, runErr))
-				continue
-			}
-			r.Server, r.Flags = server.Name, server.Flags
-			c.results.Runs = append(c.results.Runs, r)
-			err = errors.Join(err, saved.Write(c.save, &c.results))
-		}
-	}
-	if len(c.results.Runs) > 0 {
-		c.out.Linef("\n%s; medians of %s\n", load, term.Count(c.pairs, "run"))
-		c.out.Table(ratios(c.results.Runs))
-	}
-	return errors.Join(err, c.out.Err())
-}
-
-// ratios has a row for each figure: the median of each server, and Sluice's divided by etcd's.
-func ratios(runs []run) term.Table {
-	t := term.Table{Head: []string{"measure", "Sluice", "etcd", "Sluice / etcd"}, Keys: 1}
-	for i, figure := range runs[0].Figures {
-		row, medians := []string{figure.Name, "-", "-", "-"}, []float64{0, 0}
-		for side, server := range t.Head[1:3] {
-			var values []float64
-			for _, r := range runs {
-				if r.Server == server {
-					values = append(values, r.Figures[i].Value)
-				}
-			}
-			if len(values) > 0 {
-				medians[side] = stats.Median(values)
-				row[1+side] = number(medians[side])
+			default:
+				err = errors.Join(err, c.Add(server, r))
 			}
 		}
-		if !slices.Contains(medians, 0) {
-			row[3] = fmt.Sprintf("%.2f", medians[0]/medians[1])
-		}
-		t.Rows = append(t.Rows, row)
 	}
-	return t
-}
-
-// number keeps every digit of a large count.
-func number(v float64) string {
-	if v >= 100 {
-		return fmt.Sprintf("%.0f", v)
+	if len(c.Results.Runs) > 0 {
+		c.Out.Linef("\n%s; medians of %s\n", load, runs)
+		c.Out.Table(Ratios(c.Results.Runs))
 	}
-	return chart.Number(v)
+	return errors.Join(err, c.Out.Err())
 }

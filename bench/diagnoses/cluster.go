@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/bench/launch"
+	"sluice/bench/launch/collector"
 	"sluice/internal/cause"
 	"sluice/internal/text"
 )
@@ -27,7 +28,7 @@ const password = "trial"
 type cluster struct {
 	*launch.Cluster
 	plan
-	collector  *collector
+	collector  *collector.Collector
 	journal    journal
 	logs       []*os.File
 	delaySyncs []func(time.Duration)
@@ -38,12 +39,10 @@ type cluster struct {
 
 // start starts the members and gives them the plan's leader. The caller must call stop, even after an error.
 func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
-	if c.collector, err = startCollector(); err != nil {
+	if c.collector, err = collector.Keeping(); err != nil {
 		return err
 	}
-	flags := []string{
-		"--enable-distributed-tracing", "--distributed-tracing-address=" + c.collector.address, "--trace-queued=0",
-	}
+	flags := append(c.collector.Flags(), "--trace-queued=0")
 	if c.fault != logins {
 		flags = append(flags, "--bcrypt-cost=4")
 	}
@@ -112,11 +111,10 @@ func (c *cluster) makeLeader(ctx context.Context, member int) error {
 	if err != nil {
 		return err
 	}
-	client, err := leader.Connect()
+	client, err := c.Client(leader)
 	if err != nil {
 		return err
 	}
-	c.opened = append(c.opened, client)
 	_, err = client.MoveLeader(ctx, ids[member])
 	return err
 }
@@ -143,7 +141,7 @@ func (c *cluster) stop() (err error) {
 		err = c.Stop()
 	}
 	if c.collector != nil {
-		c.collector.server.Stop()
+		c.collector.Stop()
 	}
 	return err
 }

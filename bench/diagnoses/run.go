@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/bench/report/term"
 	"sluice/tests/testkit/trials"
 )
 
@@ -62,29 +63,36 @@ func Run(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
-	table := fmt.Sprintf("\n%-14s %6s %6s %10s %6s %6s\n", "", "trials", "right", "undecided", "wrong", "silent")
+	table := term.Table{Head: []string{"tool", "trials", "right", "undecided", "wrong", "silent"}, Keys: 1}
 	var missed []string
 	for _, tool := range tools {
 		n, c := scored[tool], counts[tool]
-		table += fmt.Sprintf("%-14s %6d %6d %10d %6d %6d\n", tool, n, c[right], c[undecided], c[wrong], silent[tool])
+		row := []string{tool}
+		for _, count := range []int{n, c[right], c[undecided], c[wrong], silent[tool]} {
+			row = append(row, fmt.Sprint(count))
+		}
+		table.Rows = append(table.Rows, row)
 		if float64(c[right]) < rightMin*float64(n) || float64(c[wrong]) > wrongMax*float64(n) || silent[tool] > 0 {
 			missed = append(missed, tool)
 		}
 	}
+	out := term.NewWriter(cfg.Out)
+	out.Linef("")
+	out.Table(table)
 	for _, tool := range []string{byVerdicts, byPath} {
 		var sum float64
 		for _, share := range shares[tool] {
 			sum += share
 		}
-		table += fmt.Sprintf("Request by request, %.0f%% of an average trial's slow time is right in the %s.\n",
+		out.Linef("Request by request, %.0f%% of an average trial's slow time is right in the %s.",
 			100*sum/float64(max(len(shares[tool]), 1)), tool)
 	}
-	table += fmt.Sprintf("In %d trials, at least a tenth of the attempts ended in an error. The status hid that in %d.\n",
+	out.Linef("In %d trials, at least a tenth of the attempts ended in an error. The status hid that in %d.",
 		withErrors, hidden)
 	if hidden > 0 {
 		missed = append(missed, "the status's count of errors")
 	}
-	if _, err := io.WriteString(cfg.Out, table); err != nil || missed == nil {
+	if err := out.Err(); err != nil || missed == nil {
 		return err
 	}
 	return fmt.Errorf("too few right or too many wrong diagnoses: %s", strings.Join(missed, ", "))

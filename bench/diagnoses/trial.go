@@ -208,7 +208,7 @@ func (c *cluster) askStatus(ctx context.Context, o *outcome) error {
 	return err
 }
 
-func (c *cluster) collectVotes(o *outcome) error {
+func (c *cluster) collectVotes(o *outcome) (err error) {
 	o.votes = map[string]votes{byVerdicts: {}}
 	for i, file := range c.logs {
 		log, err := os.ReadFile(file.Name())
@@ -227,23 +227,24 @@ func (c *cluster) collectVotes(o *outcome) error {
 		return nil
 	}
 	whole := time.Now().Add(-exportDelay)
-	o.votes[byPath] = c.pathVotes(o.since, whole)
-	if c.score(byPath, o.causes, o.votes[byPath].winner(0)) == undecided {
+	o.votes[byPath], err = c.pathVotes(o.since, whole)
+	if err == nil && c.score(byPath, o.causes, o.votes[byPath].winner(0)) == undecided {
 		time.Sleep(exportDelayMax)
-		o.votes[byPath] = c.pathVotes(o.since, whole.Add(exportDelay))
+		o.votes[byPath], err = c.pathVotes(o.since, whole.Add(exportDelay))
 	}
-	return nil
+	return err
 }
 
 // pathVotes reads the traces of the slow calls that ended in an interval.
-func (c *cluster) pathVotes(from, to time.Time) votes {
+func (c *cluster) pathVotes(from, to time.Time) (votes, error) {
+	all, err := decodeTraces(c.collector.Exports())
 	v := votes{}
-	for _, t := range c.collector.traces() {
+	for _, t := range all {
 		root, _ := t.Root()
 		if root.End > from.UnixNano() && root.End < to.UnixNano() &&
 			root.Took() > 100*time.Millisecond && ofLoad(root.Name) {
 			v[pathDiagnosis(t)] += root.Took()
 		}
 	}
-	return v
+	return v, err
 }

@@ -1,7 +1,7 @@
 // Package launch starts the Sluice or etcd processes of every benchmark, and of the local command, on loopback.
 //
-// New describes a cluster. The caller may then adjust its members, starts them with Start or StartWatched, and calls
-// Stop in the end.
+// Start returns a running cluster. New only describes one, for a caller that starts the members itself, one by one or
+// with StartWatched. Either is ended by Stop.
 package launch
 
 import (
@@ -13,6 +13,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
 )
@@ -42,7 +44,11 @@ type Cluster struct {
 	Dir string
 	// Exits receives each member once its process has exited. Only StartWatched sets it.
 	Exits <-chan *process.Daemon
+	// The function Start sets the member that leads at first, and the client URLs, beginning with that member's.
+	FirstLeader *process.Daemon
+	URLs        []string
 
+	clients   []*clientv3.Client
 	temporary bool
 	slowDisk  SlowDisk
 	exits     chan *process.Daemon
@@ -87,6 +93,9 @@ func New(cfg Config) (_ *Cluster, err error) {
 // Stop ends the members and removes a temporary directory. Members that StartWatched started in a lasting directory
 // shut down cleanly; all others are killed.
 func (c *Cluster) Stop() error {
+	for _, client := range c.clients {
+		_ = client.Close() // reports only the cancellation that it causes
+	}
 	var err error
 	if !c.temporary {
 		err = c.shutDown()

@@ -9,7 +9,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/command/host"
 	"sluice/bench/process"
 )
 
@@ -17,17 +16,6 @@ import (
 type Server struct {
 	Name, Program string
 	Flags         []string
-}
-
-// Servers returns Sluice with the given flags and then, unless alone is set, etcd.
-func Servers(h host.Host, sluiceFlags []string, alone bool) ([]Server, error) {
-	sluice, err := h.Program()
-	servers := []Server{{Name: "Sluice", Program: sluice, Flags: sluiceFlags}}
-	if err != nil || alone {
-		return servers, err
-	}
-	etcd, err := h.Etcd()
-	return append(servers, Server{Name: "etcd", Program: etcd}), err
 }
 
 // Address returns the host and port of a member.

@@ -14,48 +14,36 @@ import (
 // LargeQuota keeps the database quota out of a measurement.
 const LargeQuota = "--quota-backend-bytes=8589934592"
 
-// Running is a started cluster with a client of its leader.
-type Running struct {
-	*Cluster
-	Leader *process.Daemon
-	Client *clientv3.Client // of the leader
-	URLs   []string         // the leader's first
-}
-
-// Start starts a cluster, which the caller must close. prepare, unless nil, adjusts the members before they start.
-func Start(ctx context.Context, cfg Config, prepare func(*Cluster) error) (_ *Running, err error) {
-	c := &Running{}
-	if c.Cluster, err = New(cfg); err != nil {
+// Start starts a cluster, which the caller must stop. prepare, unless nil, adjusts the members before they start.
+func Start(ctx context.Context, cfg Config, prepare func(*Cluster) error) (*Cluster, error) {
+	c, err := New(cfg)
+	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(Explain(c.Members[0], err), c.Close())
-		}
-	}()
 	if prepare != nil {
-		if err := prepare(c.Cluster); err != nil {
-			return nil, err
-		}
+		err = prepare(c)
 	}
-	if err := c.Start(ctx); err != nil {
-		return nil, err
+	if err == nil {
+		err = c.Start(ctx)
 	}
-	if c.Leader, err = c.Cluster.Leader(ctx); err != nil {
-		return nil, err
+	if err == nil {
+		c.FirstLeader, err = c.Leader(ctx)
 	}
-	followers := slices.DeleteFunc(c.Endpoints(), func(url string) bool { return url == c.Leader.Client })
-	c.URLs = append([]string{c.Leader.Client}, followers...)
-	c.Client, err = c.Leader.Connect()
-	return c, err
+	if err != nil {
+		return nil, errors.Join(Explain(c.Members[0], err), c.Stop())
+	}
+	followers := slices.DeleteFunc(c.Endpoints(), func(url string) bool { return url == c.FirstLeader.Client })
+	c.URLs = append([]string{c.FirstLeader.Client}, followers...)
+	return c, nil
 }
 
-// Close ends the members and removes their data.
-func (c *Running) Close() error {
-	if c.Client != nil {
-		_ = c.Client.Close() // all its calls have returned
+// Client returns a new client of one member. Stop closes it.
+func (c *Cluster) Client(d *process.Daemon) (*clientv3.Client, error) {
+	client, err := d.Connect()
+	if err == nil {
+		c.clients = append(c.clients, client)
 	}
-	return c.Stop()
+	return client, err
 }
 
 // Fill makes the writes op(0) to op(n-1), perRequest at a time. A single client makes them in order.

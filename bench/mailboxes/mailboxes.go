@@ -1,75 +1,75 @@
-// Command mailboxes measures what each mailbox size trades, under the loads where it should matter. A steady
+// Package mailboxes measures what each mailbox size trades, under the loads where it should matter. A steady
 // load lasts one second.
 //
 // Every run starts three members on loopback. A round runs a load once with the defaults and once with each size, and
 // the results are ratios within a round. The last column counts the runs after which the advice named a mailbox.
 //
-//	go run ./bench/mailboxes
-//	go run ./bench/mailboxes -only watchers -set mailbox-watch=1,mailbox-watch=16 -rounds 9
+//	go run ./bench mailboxes
+//	go run ./bench mailboxes --only watchers --set mailbox-watch=1,mailbox-watch=16 --rounds 9
 package mailboxes
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/programs"
+	"sluice/bench/command/host"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
 
-func main() {
-	only := flag.String("only", "", "loads, separated by commas (default all)")
-	set := flag.String("set", "", "sizes to try instead of each load's own: name=value,...; "+
-		"program=PATH tries another program")
-	rounds := flag.Int("rounds", 5, "runs per size")
-	verbose := flag.Bool("v", false, "print every run with its advice")
-	flag.Parse()
-	flags.Main("mailboxes", func(ctx context.Context) error {
-		defer programs.CleanUp()
-		program, err := programs.Sluice()
-		if err != nil {
-			return err
-		}
-		return run(ctx, program, *only, strings.FieldsFunc(*set, func(r rune) bool { return r == ',' }), *rounds, *verbose)
-	})
-}
+const usage = `Usage: %s mailboxes [flags]
 
-func run(ctx context.Context, program, only string, sizes []string, rounds int, verbose bool) error {
-	if rounds < 1 {
-		return errors.New("-rounds must be positive")
+Measures what each mailbox size trades, under the loads where it should matter. See go doc ./bench/mailboxes.`
+
+// Run is the mailboxes command.
+func Run(ctx context.Context, h host.Host, args []string) error {
+	f := flags.New(h.Bench+" mailboxes", fmt.Sprintf(usage, h.Bench))
+	only := f.String("only", "", "comma-separated `loads` (default all)")
+	set := f.String("set", "", "`sizes` to try instead of each load's own: name=value,...; "+
+		"program=PATH tries another program")
+	rounds := f.Int("rounds", 5, "`number` of runs per size")
+	verbose := f.Bool("v", false, "print every run's advice")
+	if err := f.Read(args, h.Stdout); err != nil {
+		return err
 	}
-	chosen, err := flags.Select(loads(), only, "load")
+	if *rounds < 1 {
+		return flags.Invalid(errors.New("--rounds must be at least 1"))
+	}
+	chosen, err := flags.Select(loads(), *only, "load")
+	if err != nil {
+		return flags.Invalid(err)
+	}
+	program, err := h.Program()
 	if err != nil {
 		return err
 	}
+	out, log := term.NewWriter(h.Stdout), term.NewWriter(h.Stderr)
 	for _, s := range chosen {
-		if len(sizes) > 0 {
-			s.Load.sizes = sizes
+		if *set != "" {
+			s.Load.sizes = strings.FieldsFunc(*set, func(r rune) bool { return r == ',' })
 		}
 		measure := func(size string) (result, error) {
 			r, err := runOnce(ctx, program, s.Load, size)
-			if err == nil && verbose {
-				fmt.Printf("%s %s: %.0f/s, p99 %.1f ms\n%s", s.Name, size, r.rate, r.p99Millis, r.advice.Text())
-			} else if err == nil {
-				logRun(os.Stderr, s.Name+" "+size, r)
+			if err == nil {
+				log.Linef("%s %s: %.0f/s, p99 %.1f ms, %d failed", s.Name, size, r.rate, r.p99Millis, r.failed)
+			}
+			if err == nil && *verbose {
+				log.Linef("%s", r.advice.Text())
 			}
 			return r, err
 		}
-		if err := runLoad(os.Stdout, s, rounds, measure); err != nil {
+		if err := runLoad(out, s, *rounds, measure); err != nil {
 			return err
 		}
 	}
-	return nil
+	return out.Err()
 }
 
 // runLoad measures each size of a load, and prints its table. After an error, that has the runs so far.
-func runLoad(out io.Writer, s flags.Scenario[load], rounds int, measure func(size string) (result, error)) error {
+func runLoad(out *term.Writer, s flags.Scenario[load], rounds int, measure func(size string) (result, error)) error {
 	results := map[string][]result{}
 	for round, order := range stats.Rounds(rounds, append([]string{defaults}, s.Load.sizes...)...) {
 		for _, size := range order {
@@ -86,15 +86,10 @@ func runLoad(out io.Writer, s flags.Scenario[load], rounds int, measure func(siz
 	return nil
 }
 
-// logRun prints the figures of a run that has just ended. They are only progress, so a write error is ignored.
-func logRun(log io.Writer, name string, r result) {
-	_, _ = fmt.Fprintf(log, "%s: %.0f/s, p99 %.1f ms, %d failed\n", name, r.rate, r.p99Millis, r.failed)
-}
-
 // defaults is the size of the runs that change nothing.
 const defaults = "defaults"
 
-func report(w io.Writer, s flags.Scenario[load], results map[string][]result) {
+func report(out *term.Writer, s flags.Scenario[load], results map[string][]result) {
 	if len(results) == 0 {
 		return
 	}
@@ -108,9 +103,9 @@ func report(w io.Writer, s flags.Scenario[load], results map[string][]result) {
 		{" ms", func(r result) float64 { return r.eventMillis }},
 		{" MiB", func(r result) float64 { return r.peakMiB }},
 	}
-	out := term.Report{Out: w, Widths: []int{-28, 17, 17, 17, 17, 17, 7, 6}}
-	out.Linef("\n%s: %s", s.Name, s.About)
-	out.Row("size", "writes", "p99 of writes", "delivered writes", "p99 of events", "peak memory", "failed", "named")
+	t := term.Table{Keys: 1, Head: []string{
+		"size", "writes", "write p99", "delivered", "event p99", "peak memory", "failed", "named",
+	}}
 	for _, size := range append([]string{defaults}, s.Load.sizes...) {
 		if len(results[size]) == 0 {
 			continue
@@ -122,7 +117,7 @@ func report(w io.Writer, s flags.Scenario[load], results map[string][]result) {
 			if stats.Median(usual) == 0 {
 				cell = "-"
 			} else if size != defaults {
-				cell = term.Ratio(stats.Column(results[size], m.of), usual)
+				cell = term.Ratio(stats.PairedRatio(stats.Column(results[size], m.of), usual))
 			}
 			cells = append(cells, cell)
 		}
@@ -133,6 +128,8 @@ func report(w io.Writer, s flags.Scenario[load], results map[string][]result) {
 				named++
 			}
 		}
-		out.Row(append(cells, fmt.Sprint(failed), fmt.Sprint(named))...)
+		t.Rows = append(t.Rows, append(cells, fmt.Sprint(failed), fmt.Sprint(named)))
 	}
+	out.Linef("\n%s: %s", s.Name, s.About)
+	out.Table(t)
 }

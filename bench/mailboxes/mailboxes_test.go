@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"sluice/bench/command/flags"
+	"sluice/bench/report/term"
 )
 
 func TestInterruptedLoadPrintsTheSizesThatHaveRun(t *testing.T) {
 	var out strings.Builder
 	s := flags.Scenario[load]{Name: "puts", About: "a load", Load: load{sizes: []string{"a=1", "a=8"}}}
-	err := runLoad(&out, s, 3, func(size string) (result, error) {
+	err := runLoad(term.NewWriter(&out), s, 3, func(size string) (result, error) {
 		if size == "a=8" {
 			return result{}, context.Canceled
 		}

@@ -48,7 +48,7 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, c.Close()) }()
+	defer func() { err = errors.Join(err, c.Stop()) }()
 	for _, set := range setDelays {
 		set(l.syncDelay)
 	}

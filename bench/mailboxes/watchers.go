@@ -17,7 +17,7 @@ func watchers(ctx context.Context, urls []string) (result, error) {
 		return result{}, err
 	}
 	return result{
-		rate: writes.Rate(), p99Millis: p99Millis(&writes.Latency),
+		rate: writes.Rate(), p99Millis: p99Millis(&writes.Latency), failed: writes.Failed,
 		deliveryRate: watchedPuts / time.Since(writes.Began).Seconds(), eventMillis: p99Millis(delays),
 	}, nil
 }

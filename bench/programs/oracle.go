@@ -30,12 +30,6 @@ var (
 // An environment variable SLUICE_ETCD names a folder that already has them.
 func Oracle() (Tools, error) { return oracle() }
 
-// Etcd returns the daemon among the programs of Oracle.
-func Etcd() (string, error) {
-	tools, err := Oracle()
-	return tools.Etcd, err
-}
-
 // Sluice returns the daemon of this tree, built once per process into a temporary folder. An environment
 // variable SLUICE_PROGRAM names another program to put in its place: a test that fails for the reference
 // too, where the reference is right, is a wrong test.

@@ -1,13 +1,9 @@
 package flags
 
 import (
-	"context"
 	"fmt"
-	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // Scenario is a load that can be chosen by name.
@@ -40,15 +36,4 @@ func Select[Load any](all []Scenario[Load], names, noun string) (chosen []Scenar
 		}
 	}
 	return chosen, nil
-}
-
-// Main runs a program until it ends or is interrupted, and exits with status 1 if it fails.
-func Main(name string, run func(context.Context) error) {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx)
-	stop()
-	if err != nil {
-		_, _ = fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
-		os.Exit(1)
-	}
 }

@@ -8,6 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+
+	"sluice/internal/help"
 )
 
 // Host is what a command needs from its program.
@@ -17,18 +20,26 @@ type Host struct {
 	Stdout, Stderr io.Writer
 	// Program returns the path of the sluice program from which members are started.
 	Program func() (string, error)
-	// Etcd returns the path of the etcd to compare with. It is nil in the sluice program, which has no comparisons.
-	Etcd func() (string, error)
 	// Getenv reads the environment as it was before the ETCD_ and ETCDCTL_ variables were removed.
 	Getenv func(name string) string
 	// Commands are those that the program adds to stages, sweep and local.
 	Commands []Command
 }
 
-// Command is a subcommand of the benchmark.
+// Command is a subcommand of the benchmark. Its name has one word, or that of another command and a second word.
 type Command struct {
 	Name, Summary string
 	Run           func(ctx context.Context, h Host, args []string) error
+}
+
+// Listed returns the commands whose name starts with prefix, without that, for a help page.
+func (h Host) Listed(prefix string) (list []help.Command) {
+	for _, c := range h.Commands {
+		if name, ok := strings.CutPrefix(c.Name, prefix); ok {
+			list = append(list, help.Command{Name: name, Summary: c.Summary})
+		}
+	}
+	return list
 }
 
 // ExitStatus is the result of a command that ran in a child process, which has printed its own errors.

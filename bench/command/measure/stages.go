@@ -66,10 +66,7 @@ func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
 func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	o := &stageOptions{options: options{Host: h}}
 	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
-	f.Commands = slices.Clone(commands)
-	for _, c := range h.Commands {
-		f.Commands = append(f.Commands, help.Command{Name: c.Name, Summary: c.Summary})
-	}
+	f.Commands = slices.Concat(commands, h.Listed(""))
 	finish := o.register(f, "all")
 	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file`")
 	f.Float64Var(&o.spec.Rate, "rate", 0, "send this `number` of operations per second, by default for 30 seconds. "+

@@ -1,9 +1,9 @@
-// Command controlplane measures the CPU time and peak memory of three members under a real Kubernetes control plane,
+// Package controlplane measures the CPU time and peak memory of three members under a real Kubernetes control plane,
 // for Sluice and for etcd. It then runs the apiserver workload of sluice bench at the same pace, and fails unless that
 // predicts both ratios. It needs Linux. See docs/development.md.
 //
-//	go run ./bench/compare/controlplane
-//	go run ./bench/compare/controlplane -alone -duration 30s -profiles /tmp/profiles
+//	go run ./bench compare controlplane
+//	go run ./bench compare controlplane --alone --duration 30s --profiles /tmp/profiles
 //
 // It runs Kubernetes 1.34.3 on three members with kubeadm's flags. With 50 simulated kubelets, it rolls out 24
 // deployments of five pods and changes 1,200 config maps in 70 s. The workload's ratios of CPU and memory must be
@@ -13,62 +13,51 @@
 // (15 %, 0.7 KB), gets (17 %) and deletes (7 %), with watches on 56 resources. Events expire after 30 s, and started
 // members are compacted every 20 s, so that a short run includes both.
 //
-// With -lists, it measures consistent lists instead: one client lists a config map every 20 to 40 ms, beside 50
+// compare lists measures consistent lists instead: one client lists a config map every 20 to 40 ms, beside 50
 // updates of a secret per second. The API server uses one member, then a follower among three, then all three.
 package controlplane
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"time"
 
+	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/compare"
 	"sluice/bench/launch"
-	"sluice/bench/programs"
 	"sluice/bench/stats"
 )
 
+const about = `Measures the CPU time and peak memory of three members under a real Kubernetes control plane, on ` +
+	`Sluice and on etcd 3.7.4. It fails unless the apiserver workload predicts both ratios. With --alone, it runs only ` +
+	`the control plane. Needs Linux. See go doc ./bench/compare/controlplane.`
+
+// options are what the two commands share.
 type options struct {
+	*compare.Comparison
 	duration   time.Duration
-	pairs      int
-	lists      bool
-	alone      bool
 	kubernetes string // the directory of its programs
-	profiles   string
-	flags      string
 }
 
-func main() {
-	var o options
-	flag.DurationVar(&o.duration, "duration", 0, "length of each run's load (default 70s, or 15s with -lists)")
-	flag.BoolVar(&o.lists, "lists", false, "measure only the latency of consistent lists")
-	flag.IntVar(&o.pairs, "pairs", 1, "number of pairs of runs of each load")
-	flag.BoolVar(&o.alone, "alone", false, "run only the control plane on Sluice")
-	flag.StringVar(&o.kubernetes, "kubernetes", kubernetesDir(),
+// parse reads the command line without the named common flags, and finds the programs.
+func (o *options) parse(f *flags.Set, args []string, without ...string) ([]launch.Server, error) {
+	f.DurationVar(&o.duration, "duration", o.duration, "length of each run's load")
+	f.StringVar(&o.kubernetes, "kubernetes", kubernetesDir(),
 		"`directory` of kube-apiserver, kube-controller-manager and kube-scheduler")
-	flag.StringVar(&o.profiles, "profiles", "",
-		"write the CPU and heap profiles of Sluice's members under the control plane to this `directory`")
-	flag.StringVar(&o.flags, "sluice-flags", "", "extra flags for Sluice")
-	flag.Parse()
-	if o.lists {
-		o.duration = cmp.Or(o.duration, listsDuration)
+	if err := o.Parse(f, args, without...); err != nil {
+		return nil, err
 	}
-	o.duration = cmp.Or(o.duration, 70*time.Second)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := o.run(ctx)
-	stop()
-	programs.CleanUp()
-	if err != nil {
-		_, _ = fmt.Fprintln(os.Stderr, "controlplane:", err)
-		os.Exit(1)
+	if o.duration < time.Second {
+		return nil, flags.Invalid(errors.New("--duration must be at least 1s"))
 	}
+	if err := findKubernetes(o.kubernetes); err != nil {
+		return nil, err
+	}
+	return o.Servers()
 }
 
 // kubernetesDir returns the directory into which .ci/run installs Kubernetes.
@@ -77,71 +66,45 @@ func kubernetesDir() string {
 	return filepath.Join(cache, "sluice-kubernetes", kubernetesVersion, "bin")
 }
 
-func (o *options) run(ctx context.Context) error {
-	if o.pairs < 1 || o.duration < time.Second {
-		return errors.New("-pairs must be at least 1, and -duration at least 1s")
-	}
-	if err := findKubernetes(o.kubernetes); err != nil {
-		return err
-	}
-	program, err := programs.Sluice()
+// Run is the command compare controlplane.
+func Run(ctx context.Context, h host.Host, args []string) error {
+	c, f := compare.New(h, "controlplane", about)
+	o := options{Comparison: c, duration: 70 * time.Second}
+	profiles := f.String("profiles", "",
+		"write the CPU and heap profiles of Sluice's members under the control plane to this `directory`")
+	servers, err := o.parse(f, args, "control", "json")
 	if err != nil {
 		return err
 	}
-	sluice := server{launch.Server{Name: "Sluice", Program: program, Flags: strings.Fields(o.flags)}, o.profiles}
-	plane := controlPlane(o.kubernetes, o.duration)
-	if o.alone && o.lists {
-		return o.compareLists(ctx, sluice)
+	printRow := startTable(c.Out)
+	actual, err := o.measurePairs(ctx, servers, controlPlane(o.kubernetes, o.duration), *profiles, printRow)
+	if err != nil || c.Alone {
+		return errors.Join(err, c.Out.Err())
 	}
-	if o.alone {
-		printHead()
-		_, err := measureAndPrint(ctx, sluice, plane)
-		return err
-	}
-	tools, err := programs.Oracle()
+	predicted, err := o.measurePairs(ctx, servers, apiServerWorkload(actual.pace()), "", printRow)
 	if err != nil {
 		return err
 	}
-	etcd := server{Server: launch.Server{Name: "etcd", Program: tools.Etcd}}
-	if o.lists {
-		return o.compareLists(ctx, sluice, etcd)
-	}
-	printHead()
-	actual, err := o.compare(ctx, sluice, etcd, plane)
-	if err != nil {
-		return err
-	}
-	sluice.profiles = ""
-	predicted, err := o.compare(ctx, sluice, etcd, apiServerWorkload(actual.pace()))
-	if err != nil {
-		return err
-	}
-	return report(os.Stdout, actual, predicted)
+	return report(c.Out, actual, predicted)
 }
 
-// compare runs a load on both servers, in alternating order.
-func (o *options) compare(ctx context.Context, sluice, etcd server, l driver) (c comparison, err error) {
-	type side struct {
-		server
-		results *[]result
-	}
-	for _, order := range stats.Rounds(o.pairs, side{sluice, &c.sluice}, side{etcd, &c.etcd}) {
+// measurePairs runs a load on the servers in alternating order, and prints each run. Only Sluice is profiled.
+func (o *options) measurePairs(
+	ctx context.Context, servers []launch.Server, l driver, profiles string, printRow func(cells ...string),
+) (c comparison, _ error) {
+	for _, order := range stats.Rounds(o.Pairs, servers...) {
 		for _, s := range order {
-			r, err := measureAndPrint(ctx, s.server, l)
-			if err != nil {
-				return c, err
+			results, dir := &c.sluice, profiles
+			if s.Name == "etcd" {
+				results, dir = &c.etcd, ""
 			}
-			*s.results = append(*s.results, r)
+			r, err := measure(ctx, o.Config(s, 3), l, dir)
+			if err != nil {
+				return c, fmt.Errorf("%s on %s: %w", l.name, s.Name, err)
+			}
+			printRow(r.cells(l.name, s.Name)...)
+			*results = append(*results, r)
 		}
 	}
 	return c, nil
-}
-
-func measureAndPrint(ctx context.Context, s server, l driver) (result, error) {
-	r, err := measure(ctx, s, l)
-	if err != nil {
-		return r, fmt.Errorf("%s on %s: %w", l.name, s.Name, err)
-	}
-	printRun(l.name, s.Name, r)
-	return r, nil
 }

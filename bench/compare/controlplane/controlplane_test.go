@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/launch"
 	"sluice/bench/programs"
+	"sluice/bench/report/term"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
@@ -24,8 +25,8 @@ func TestControlPlaneRollsOutDeployments(t *testing.T) {
 	if err := findKubernetes(kubernetesDir()); err != nil {
 		need.SkipMissing(t, err)
 	}
-	sluice := server{Server: launch.Server{Name: "Sluice", Program: need.Sluice(t)}}
-	r, err := measure(t.Context(), sluice, controlPlane(kubernetesDir(), 3*time.Second))
+	sluice := launch.Config{Program: need.Sluice(t), Count: 3}
+	r, err := measure(t.Context(), sluice, controlPlane(kubernetesDir(), 3*time.Second), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func TestReportFailsIfTheWorkloadMispredictsARatio(t *testing.T) {
 		{pair(600*time.Millisecond, 59), "peak memory"},
 	} {
 		var out strings.Builder
-		err := report(&out, actual, c.predicted)
+		err := report(term.NewWriter(&out), actual, c.predicted)
 		if (err == nil) != (c.missed == "") || err != nil && !strings.HasPrefix(err.Error(), c.missed) {
 			t.Errorf("got %v, want a miss of %q:\n%s", err, c.missed, &out)
 		}

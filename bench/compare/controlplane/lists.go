@@ -7,7 +7,11 @@ import (
 	"net/http"
 	"time"
 
+	"sluice/bench/command/host"
+	"sluice/bench/compare"
+	"sluice/bench/launch"
 	"sluice/bench/load/loop"
+	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
 
@@ -23,44 +27,53 @@ const (
 // is one, as for most of kubeadm's API servers.
 type layout struct{ members, endpoints int }
 
-// compareLists prints the latencies of consistent lists. With two servers, it adds the first's over the second's.
-func (o *options) compareLists(ctx context.Context, servers ...server) error {
-	const row = "%7d %9d  %-6s %6v %10.3f %10.3f\n"
-	fmt.Println("members endpoints  server  lists median, ms    p99, ms")
+const listsAbout = `Measures consistent lists through kube-apiserver, on Sluice and on etcd 3.7.4. The runs of ` +
+	`--pairs are pooled. Needs Linux. See go doc ./bench/compare/controlplane.`
+
+// Lists is the command compare lists.
+func Lists(ctx context.Context, h host.Host, args []string) error {
+	c, f := compare.New(h, "lists", listsAbout)
+	o := options{Comparison: c, duration: listsDuration}
+	servers, err := o.parse(f, args, "json")
+	if err != nil {
+		return err
+	}
+	printRow := c.Out.Stream(term.Table{
+		Head: []string{"members", "endpoints", "server", "lists", "median, ms", "p99, ms"}, Keys: 3,
+	}, 7, 9, 16, 6, 10, 10)
 	for _, l := range []layout{{1, 1}, {3, 1}, {3, 3}} {
 		latencies := map[string]*stats.Histogram{}
 		for _, s := range servers {
 			latencies[s.Name] = new(stats.Histogram)
 		}
-		for _, order := range stats.Rounds(o.pairs, servers...) {
+		for _, order := range stats.Rounds(o.Pairs, servers...) {
 			for _, s := range order {
 				if err := o.measureLists(ctx, s, l, latencies[s.Name]); err != nil {
 					return fmt.Errorf("lists on %s: %w", s.Name, err)
 				}
 			}
 		}
-		var median, p99 []float64
-		for i, s := range servers {
-			h := latencies[s.Name]
-			median, p99 = append(median, float64(h.Quantile(0.5))/1e6), append(p99, float64(h.Quantile(0.99))/1e6)
-			fmt.Printf(row, l.members, l.endpoints, s.Name, h.Count(), median[i], p99[i])
+		row := func(name, lists string, of func(quantile float64) float64) {
+			printRow(fmt.Sprint(l.members), fmt.Sprint(l.endpoints), name, lists,
+				fmt.Sprintf("%.3f", of(0.5)), fmt.Sprintf("%.3f", of(0.99)))
 		}
-		if len(servers) == 2 {
-			fmt.Printf(row, l.members, l.endpoints, "ratio", "", median[0]/median[1], p99[0]/p99[1])
+		millis := func(s launch.Server, q float64) float64 { return float64(latencies[s.Name].Quantile(q)) / 1e6 }
+		for _, s := range servers {
+			row(s.Name, fmt.Sprint(latencies[s.Name].Count()), func(q float64) float64 { return millis(s, q) })
+		}
+		for _, s := range servers[1:] {
+			row("Sluice / "+s.Name, "", func(q float64) float64 { return millis(servers[0], q) / millis(s, q) })
 		}
 	}
-	return nil
+	c.Out.Linef("No call failed.") // one would have ended the run
+	return c.Out.Err()
 }
 
 // measureLists lists config maps, which do not change, while a secret is updated.
-func (o *options) measureLists(ctx context.Context, s server, l layout, latencies *stats.Histogram) error {
-	return withStore(ctx, s, l.members, func(st store) error {
-		leader, err := st.Leader(ctx)
-		if err != nil {
-			return err
-		}
+func (o *options) measureLists(ctx context.Context, s launch.Server, l layout, latencies *stats.Histogram) error {
+	return withStore(ctx, o.Config(s, l.members), func(st store) error {
 		endpoints := st.Members
-		if l.endpoints < l.members && endpoints[0] == leader {
+		if l.endpoints < l.members && endpoints[0] == st.FirstLeader {
 			endpoints = endpoints[1:]
 		}
 		return withPlane(ctx, o.kubernetes, st, endpoints[:l.endpoints], func(ctx context.Context, p *plane) error {

@@ -20,11 +20,6 @@ import (
 
 const planeName, workloadName = "control plane", "workload"
 
-type server struct {
-	launch.Server
-	profiles string // the directory for the members' profiles; empty for none
-}
-
 // store is the running members. Their directory also holds their certificates.
 type store struct{ *launch.Cluster }
 
@@ -45,38 +40,33 @@ type result struct {
 
 func (r result) rate() float64 { return r.requests / r.elapsed.Seconds() }
 
-// measure runs a load on three new members.
-func measure(ctx context.Context, s server, l driver) (r result, err error) {
-	if s.profiles != "" {
-		s.Flags = append(slices.Clone(s.Flags), "--enable-pprof")
+// measure runs a load on new members. It writes their profiles to the given directory, unless that is empty.
+func measure(ctx context.Context, cfg launch.Config, l driver, profiles string) (r result, err error) {
+	if profiles != "" {
+		cfg.Flags = append(slices.Clone(cfg.Flags), "--enable-pprof")
 	}
-	err = withStore(ctx, s, 3, func(st store) error {
+	err = withStore(ctx, cfg, func(st store) error {
 		return l.run(ctx, st, func(work func() error) (err error) {
-			r, err = st.observe(ctx, work, s.profiles)
+			r, err = st.observe(ctx, work, profiles)
 			return err
 		})
 	})
 	return r, err
 }
 
-// withStore calls use with n new members that are configured as kubeadm would.
-func withStore(ctx context.Context, s server, n int, use func(store) error) (err error) {
-	c, err := launch.New(launch.Config{Program: s.Program, Count: n, Flags: s.Flags, Prefix: "sluice-controlplane-"})
+// withStore calls use with new members that are configured as kubeadm would.
+func withStore(ctx context.Context, cfg launch.Config, use func(store) error) error {
+	c, err := launch.Start(ctx, cfg, func(c *launch.Cluster) error {
+		err := process.RequireCertificates(c.Cluster, c.Dir)
+		for _, d := range c.Members {
+			err = errors.Join(err, d.UseKubeadmFlags())
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.Stop()) }()
-	err = process.RequireCertificates(c.Cluster, c.Dir)
-	for _, d := range c.Members {
-		err = errors.Join(err, d.UseKubeadmFlags())
-	}
-	if err == nil {
-		err = c.Start(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	return use(store{c})
+	return errors.Join(use(store{c}), c.Stop())
 }
 
 // observe returns what the members used during work.

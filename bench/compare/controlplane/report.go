@@ -3,11 +3,11 @@ package controlplane
 import (
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
-	"strings"
 
+	"sluice/bench/compare"
+	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
 
@@ -17,33 +17,29 @@ const tolerance = 0.15
 // comparison holds the pairs of runs of one load.
 type comparison struct{ sluice, etcd []result }
 
-func column(results []result, value func(result) float64) (values []float64) {
-	for _, r := range results {
-		values = append(values, value(r))
-	}
-	return values
-}
-
 // pace returns the median number of requests in a run, and their median rate.
 func (c comparison) pace() (requests int, rate float64) {
 	all := slices.Concat(c.sluice, c.etcd)
-	return int(stats.Median(column(all, func(r result) float64 { return r.requests }))),
-		stats.Median(column(all, result.rate))
+	return int(stats.Median(stats.Column(all, func(r result) float64 { return r.requests }))),
+		stats.Median(stats.Column(all, result.rate))
 }
 
-func printHead() {
-	fmt.Printf("%-14s %-7s %8s %9s %11s %10s %7s %10s %15s\n", "load", "server", "seconds", "requests", "requests/s",
-		"revisions", "CPU, s", "peak, MiB", "anonymous, MiB")
+func startTable(out *term.Writer) func(cells ...string) {
+	return out.Stream(term.Table{Keys: 2, Head: []string{
+		"load", "server", "seconds", "requests", "requests/s", "revisions", "CPU, s", "peak, MiB", "anonymous, MiB",
+	}}, 13, 6, 7, 8, 10, 9, 7, 9, 14)
 }
 
-func printRun(load, server string, r result) {
-	fmt.Printf("%-14s %-7s %8.1f %9.0f %11.0f %10d %7.2f %10d %15d\n", load, server, r.elapsed.Seconds(), r.requests,
-		r.rate(), r.revisions, r.cpu.Seconds(), r.peak>>20, r.anonymous>>20)
+func (r result) cells(load, server string) []string {
+	return []string{
+		load, server, fmt.Sprintf("%.1f", r.elapsed.Seconds()), fmt.Sprintf("%.0f", r.requests),
+		fmt.Sprintf("%.0f", r.rate()), fmt.Sprint(r.revisions), fmt.Sprintf("%.2f", r.cpu.Seconds()),
+		fmt.Sprint(r.peak >> 20), fmt.Sprint(r.anonymous >> 20),
+	}
 }
 
 // report prints the medians and ratios. It returns an error if the workload does not predict a ratio.
-func report(w io.Writer, actual, predicted comparison) error {
-	var text strings.Builder
+func report(out *term.Writer, actual, predicted comparison) error {
 	var missed error
 	for _, m := range []struct {
 		name  string
@@ -52,21 +48,24 @@ func report(w io.Writer, actual, predicted comparison) error {
 		{"CPU per request, µs", func(r result) float64 { return float64(r.cpu.Microseconds()) / r.requests }},
 		{"peak memory, MiB", func(r result) float64 { return float64(r.peak) / (1 << 20) }},
 	} {
-		fmt.Fprintf(&text, "\n%-20s %7s %7s %6s\n", m.name, "Sluice", "etcd", "ratio")
+		t := term.Table{Head: []string{m.name, "Sluice", "etcd", "ratio"}, Keys: 1}
 		row := func(name string, c comparison) float64 {
-			sluice, etcd := column(c.sluice, m.value), column(c.etcd, m.value)
+			sluice, etcd := stats.Column(c.sluice, m.value), stats.Column(c.etcd, m.value)
 			ratio := stats.PairedRatio(sluice, etcd).Median
-			fmt.Fprintf(&text, "  %-18s %7.0f %7.0f %6.2f\n", name, stats.Median(sluice), stats.Median(etcd), ratio)
+			t.Rows = append(t.Rows, []string{
+				name, compare.Number(stats.Median(sluice)), compare.Number(stats.Median(etcd)), fmt.Sprintf("%.2f", ratio),
+			})
 			return ratio
 		}
 		want := row(planeName, actual)
 		deviation := row(workloadName, predicted)/want - 1
-		fmt.Fprintf(&text, "  the workload's ratio differs by %+.0f %%\n", 100*deviation)
+		out.Linef("")
+		out.Table(t)
+		out.Linef("The workload's ratio differs by %+.0f %%.", 100*deviation)
 		if !(math.Abs(deviation) <= tolerance) {
 			missed = errors.Join(missed, fmt.Errorf("%s: the workload does not predict the ratio within %.0f %%",
 				m.name, 100*tolerance))
 		}
 	}
-	_, err := io.WriteString(w, text.String())
-	return errors.Join(err, missed)
+	return errors.Join(out.Err(), missed)
 }

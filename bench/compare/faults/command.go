@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +14,7 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
-	"sluice/bench/launch"
+	"sluice/bench/compare"
 	"sluice/bench/launch/machine"
 	"sluice/bench/report/term"
 )
@@ -63,7 +62,7 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	if err := plan.complete(h); err != nil {
 		return err
 	}
-	return errors.Join(plan.runAndReport(ctx, rows, h.Stdout), out.Err())
+	return errors.Join(plan.runAndReport(ctx, rows, out), out.Err())
 }
 
 // parseSides parses the value of --beside.
@@ -99,7 +98,8 @@ func selectRows(pattern string, listed bool) ([]Row, error) {
 // complete inspects the machine, and finds or builds the programs.
 func (p *Plan) complete(h host.Host) error {
 	p.Host, p.Logs = machine.Inspect(p.Dir), cmp.Or(p.Logs, filepath.Join(p.Dir, "logs"))
-	servers, err := launch.Servers(h, nil, !slices.Contains(p.Beside, Etcd))
+	c := compare.Comparison{Host: h, Alone: !slices.Contains(p.Beside, Etcd)}
+	servers, err := c.Servers()
 	if err != nil {
 		return err
 	}
@@ -109,19 +109,20 @@ func (p *Plan) complete(h host.Host) error {
 }
 
 // runAndReport runs the rows that this machine can run. It returns an error if there is a finding or a failed run.
-func (p Plan) runAndReport(ctx context.Context, rows []Row, out io.Writer) error {
+func (p Plan) runAndReport(ctx context.Context, rows []Row, out *term.Writer) error {
 	var skipped strings.Builder
 	rows = slices.DeleteFunc(rows, func(r Row) bool {
 		reason := p.Lacks(r)
 		if reason != nil {
-			fmt.Fprintf(&skipped, "NOT RUN: %s: %v\n", r.Name, reason)
+			fmt.Fprintf(&skipped, "\nNOT RUN: %s: %v", r.Name, reason)
 		}
 		return reason != nil
 	})
-	fmt.Fprintf(out, "measuring %d rows, %d clusters at a time\n", len(rows), p.Parallel)
+	out.Linef("measuring %d rows, %d clusters at a time", len(rows), p.Parallel)
 	stopMeter := machine.StartMeter()
-	comparisons := p.Run(ctx, rows, func(line string) { fmt.Fprintln(out, line) })
-	fmt.Fprintf(out, "\n%s\n%s\n%s", Report(comparisons), stopMeter(), skipped.String())
+	comparisons := p.Run(ctx, rows, func(line string) { out.Linef("%s", line) })
+	report(out, comparisons)
+	out.Linef("\n%s%s", stopMeter(), skipped.String())
 	err := ctx.Err()
 	for _, c := range comparisons {
 		for _, finding := range c.Findings() {

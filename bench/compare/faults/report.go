@@ -3,16 +3,14 @@ package faults
 import (
 	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
+
+	"sluice/bench/report/term"
 )
 
 const legend = `A cell of calls has the failed calls, the longest gap between puts in s, and the put p50/p99 in ms.
 Counts are sums over the runs. "Took effect" counts failed puts. "Healing" is the most peer traffic after a fault.
 `
-
-const header = "Row\tSide\tRuns\tVia healthy\tVia faulty\tAll endpoints\tTook effect\tPuts/s\tPeak MiB\t" +
-	"Peer MB/s\tHealing MB\tCPU ms/s\tRecovery s"
 
 func (e experience) String() string {
 	if len(e.latencies) == 0 {
@@ -32,31 +30,35 @@ func describeRun(j *job, r Result, err error) string {
 		float64(r.peerBytes)/1e6, float64(r.healingBytes)/1e6, r.cpu.Seconds())
 }
 
-// Report returns the table of all figures, followed by each row's ratios and checks.
-func Report(comparisons []Comparison) string {
-	var text, notes strings.Builder
-	text.WriteString(legend + "\n")
-	lines := []string{header}
+// report prints the table of all figures, followed by each row's ratios and checks.
+func report(out *term.Writer, comparisons []Comparison) {
+	t := term.Table{Keys: 2, Head: []string{
+		"Row", "Side", "Runs", "Via healthy", "Via faulty", "All endpoints", "Took effect", "Puts/s", "Peak MiB",
+		"Peer MB/s", "Healing MB", "CPU ms/s", "Recovery s",
+	}}
+	var notes []string
 	for _, c := range comparisons {
 		for _, side := range append([]Side{Sluice}, References()...) {
-			if !c.has(side) {
-				continue
+			if c.has(side) {
+				t.Rows = append(t.Rows, append([]string{c.Row.Name, string(side)}, c.results[side].cells()...))
 			}
-			r := c.results[side]
-			lines = append(lines, fmt.Sprintf("%s\t%s\t%d\t%v\t%v\t%v\t%d\t%.0f\t%d\t%.2f\t%.1f\t%.0f\t%.1f",
-				c.Row.Name, side, r.runs, r.paths[viaHealthy], r.paths[viaFaulty], r.paths[viaAll],
-				r.failedButApplied, r.putsPerSecond(), r.peakBytes>>20, r.peerBytesPerSecond()/1e6,
-				float64(r.healingBytes)/1e6, 1000*r.cores(), (r.elapsed-r.faulty).Seconds()/float64(r.runs)))
 		}
 		if c.has(Sluice) {
-			notes.WriteString(c.Row.Name + ": " + strings.Join(c.notes(), "; ") + "\n")
+			notes = append(notes, c.Row.Name+": "+strings.Join(c.notes(), "; "))
 		}
 	}
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	// A strings.Builder does not fail.
-	_, _ = fmt.Fprintln(table, strings.Join(lines, "\n"))
-	_ = table.Flush()
-	return text.String() + "\n" + notes.String()
+	out.Linef("\n%s", legend)
+	out.Table(t)
+	out.Linef("\n%s", strings.Join(notes, "\n"))
+}
+
+func (r Result) cells() []string {
+	return []string{
+		fmt.Sprint(r.runs), r.paths[viaHealthy].String(), r.paths[viaFaulty].String(), r.paths[viaAll].String(),
+		fmt.Sprint(r.failedButApplied), fmt.Sprintf("%.0f", r.putsPerSecond()), fmt.Sprint(r.peakBytes >> 20),
+		fmt.Sprintf("%.2f", r.peerBytesPerSecond()/1e6), fmt.Sprintf("%.1f", float64(r.healingBytes)/1e6),
+		fmt.Sprintf("%.0f", 1000*r.cores()), fmt.Sprintf("%.1f", (r.elapsed-r.faulty).Seconds()/float64(r.runs)),
+	}
 }
 
 // notes returns the figures that the rules use and the table lacks.

@@ -1,3 +1,29 @@
+// Package fleet compares Sluice with etcd under the fleet workload, the load of a Kubernetes cluster.
+//
+//	go run ./bench compare fleet --nodes max     # the most nodes that pass, confirmed with a full period
+//	go run ./bench compare fleet --volume small  # on modelled volumes, with their operations and bytes; needs root
+//	go run ./bench compare fleet --traced        # with every request traced
+//
+// # The phases of the fleet workload
+//
+//   - fill: transactions create the objects.
+//   - steady: the load alone, for one --period (five minutes).
+//   - burst: five times the churn, for two fifths of a period.
+//   - compaction: the steady phase's history is removed.
+//   - cache-check: an API server lists each resource, 10,000 keys a page.
+//   - apiserver-restart: an API server streams all resources at once, and then watches again.
+//   - member-restart: a started member restarts, without load. A search skips this.
+//
+// CPU time is estimated for five minutes of load, one compaction and three cache checks. Started members use mutual
+// TLS, and fail the trial if they exceed their --memory-limit.
+//
+// # Modelled volumes
+//
+// The --volume of compare fleet is standard (3,000 operations and 125 MiB a second), small (1,500 and 25) or starved
+// (150 and 125). Reads and the fill are not limited. --history first ages the store with two compactions. --phases can
+// add after-compaction, backup, defragmentation and member-return, which needs three members. Without
+// --volume, the operations and bytes are those of the whole local device, whose flushes count as operations. On Linux,
+// member-restart first evicts the data directory from the page cache.
 package fleet
 
 import (
@@ -5,11 +31,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
 	"sluice/bench/command/measure"
+	"sluice/bench/compare"
 	"sluice/bench/launch"
+	"sluice/bench/launch/collector"
 	"sluice/bench/launch/volumes"
 	"sluice/bench/load/fleet"
 	"sluice/bench/process"
@@ -20,13 +50,16 @@ import (
 // searchPeriod is the default period of a search, whose result is then confirmed with a full one.
 const searchPeriod = 30 * time.Second
 
-const fleetUsage = `Usage: %s compare fleet [flags]
+// requestTimeout is the default of sluice bench.
+const requestTimeout = 30 * time.Second
 
-Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints the ratios.`
+const about = `Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints ` +
+	`the ratios.`
 
-func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
+// Run is the command compare fleet.
+func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	o := fleet.Options{Extended: true, BeforeRestart: process.Evict}
-	f := flags.New(c.Bench+" compare fleet", fmt.Sprintf(fleetUsage, c.Bench))
+	c, f := compare.New(h, "fleet", about)
 	validate := o.Register(f)
 	count := f.Int("members", 1, "`number` of members")
 	etcdStart := f.Int("etcd-start-nodes", 0, "`number` of nodes in etcd's first trial (default --start-nodes)")
@@ -39,14 +72,14 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		"revision and waits for its watch, which has no previous values")
 	traced := f.Bool("traced", false, "let Sluice trace every request, and export to a collector that only counts")
 	file := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
-	if err := c.parse(f, args); err != nil {
+	if err := c.Parse(f, args); err != nil {
 		return err
 	}
 	if err := validate(); err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	if err := checkFleetFlags(f, o, *count, *etcdStart); err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	if o.Search && !f.Given("period") {
 		o.Period = searchPeriod
@@ -56,40 +89,45 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		load += ", the reads and watches of Kubernetes 1.38"
 	}
 	if *traced {
-		sink, err := startCollector()
+		sink, err := collector.Counting()
 		if err != nil {
 			return err
 		}
-		defer sink.server.Stop()
-		c.sluiceFlags, load = append(sink.flags(), c.sluiceFlags...), load+", every request to Sluice traced"
+		defer sink.Stop()
+		c.SluiceFlags, load = sink.TraceAll(c.SluiceFlags), load+", every request to Sluice traced"
 	}
+	var mounted fleet.Volumes
 	if *profile != "" {
-		v, mountErr := volumes.Mount(*profile, c.dir, *count)
+		v, mountErr := volumes.Mount(*profile, c.Dir, *count)
 		if mountErr != nil {
 			return mountErr
 		}
 		defer func() { err = errors.Join(err, v.Unmount()) }()
-		c.volumes, load = v, load+", modelled "+*profile+" volumes"
+		mounted, load = v, load+", modelled "+*profile+" volumes"
 		if !f.Given("history") {
 			o.History = fleet.Period
 		}
 	}
 	report := page.Page{Title: "Sluice and etcd as the store of a Kubernetes cluster"}
 	report.Section("What was run", load, "Machine: "+measure.Hardware())
-	err = c.each(ctx, load, func(server launch.Server) (run, error) {
+	err = c.Each(ctx, load, func(server launch.Server) (compare.Run, error) {
 		o := o
 		if server.Name == "etcd" && *etcdStart > 0 {
 			o.Nodes = *etcdStart
 		}
-		result, err := c.runFleet(ctx, o, *count, server)
+		result, err := runOnce(ctx, c, o, *count, server, mounted)
 		if err != nil {
-			return run{}, err
+			return compare.Run{}, err
 		}
-		result.Print(c.out)
+		result.Print(c.Out)
 		result.Draw(&report, server.Name+": ")
-		return run{Figures: append(result.Figures(), result.DiskFigures(o.Phases)...), Fleet: result}, nil
+		run := compare.Run{Fleet: result}
+		for _, figure := range append(result.Figures(), result.DiskFigures(o.Phases)...) {
+			run.Figures = append(run.Figures, compare.Figure(figure))
+		}
+		return run, nil
 	})
-	return errors.Join(err, c.finishFleet(&report, *file))
+	return errors.Join(err, finish(c, &report, *file))
 }
 
 func checkFleetFlags(f *flags.Set, o fleet.Options, count, etcdStart int) error {
@@ -106,44 +144,60 @@ func checkFleetFlags(f *flags.Set, o fleet.Options, count, etcdStart int) error 
 	return nil
 }
 
-// finishFleet prints each run's verdict, and stores the report unless no run has ended.
-func (c *comparison) finishFleet(report *page.Page, file string) error {
-	for _, r := range c.results.Runs {
-		c.out.Linef("%s: %s", r.Server, r.Fleet.Verdict())
+// finish prints each run's verdict, and stores the report unless no run has ended.
+func finish(c *compare.Comparison, report *page.Page, file string) error {
+	for _, r := range c.Results.Runs {
+		if result, ok := r.Fleet.(*fleet.Result); ok {
+			c.Out.Linef("%s: %s", r.Server, result.Verdict())
+		}
 	}
-	if len(c.results.Runs) == 0 {
+	if len(c.Results.Runs) == 0 {
 		return nil
 	}
 	report.Section("Comparison")
-	report.Table("Ratios", ratios(c.results.Runs))
+	report.Table("Ratios", compare.Ratios(c.Results.Runs))
 	return report.Store(file)
 }
 
-func (c *comparison) runFleet(
-	ctx context.Context, o fleet.Options, count int, server launch.Server,
+func runOnce(
+	ctx context.Context, c *compare.Comparison, o fleet.Options, count int, server launch.Server, v fleet.Volumes,
 ) (*fleet.Result, error) {
-	r, err := c.start(ctx, o, count, server)
+	o.Progress = func(line string) { c.Progress.Showf("%s, %s", server.Name, line) }
+	r, err := fleet.Start(ctx, o, fleet.Launch{
+		Program: server.Program, Count: count, Flags: server.Flags, Parent: c.Dir,
+		MemoryLimit: measure.MemoryLimit(server.Flags), Timeout: requestTimeout,
+		Volumes: v, OwnBackups: server.Name != "etcd",
+	})
 	if err != nil {
 		return nil, err
 	}
 	result, err := r.Run(ctx, func(t *fleet.Trial) {
-		c.progress.Clear()
+		c.Progress.Clear()
 		if o.Search {
-			c.out.Linef("%s", t.Verdict())
+			c.Out.Linef("%s", t.Verdict())
 		}
 	})
 	if err == nil && slices.Contains(server.Flags, "--enable-distributed-tracing") {
-		err = c.printTraceCounts(ctx, r.Members())
+		err = printTraceCounts(ctx, c.Out, r.Members())
 	}
 	return result, errors.Join(err, r.Close())
 }
 
-// start starts the members of one server.
-func (c *comparison) start(ctx context.Context, o fleet.Options, count int, s launch.Server) (*fleet.Runner, error) {
-	o.Progress = func(line string) { c.progress.Showf("%s, %s", s.Name, line) }
-	return fleet.Start(ctx, o, fleet.Launch{
-		Program: s.Program, Count: count, Flags: s.Flags, Parent: c.dir,
-		MemoryLimit: measure.MemoryLimit(s.Flags), Timeout: requestTimeout,
-		Volumes: c.volumes, OwnBackups: s.Name != "etcd",
-	})
+// printTraceCounts shows whether a member has saved CPU time by dropping traces.
+func printTraceCounts(ctx context.Context, out *term.Writer, daemons []*process.Daemon) error {
+	for _, d := range daemons {
+		metrics, err := d.Scrape(ctx)
+		if err != nil {
+			return err
+		}
+		dropped := 0.0
+		for series, n := range metrics {
+			if strings.HasPrefix(series, "sluice_trace_dropped_total{") {
+				dropped += n
+			}
+		}
+		out.Linef("Since its last start, %s has exported %.0f traces and dropped %.0f.",
+			d.Name, metrics[`sluice_trace_requests_total{outcome="exported"}`], dropped)
+	}
+	return nil
 }

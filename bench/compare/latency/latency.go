@@ -1,6 +1,9 @@
+// Package latency measures the latency of puts at fixed rates, or the delay of their events. The command's --help has
+// the method.
 package latency
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,23 +15,24 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/compare"
 	"sluice/bench/launch"
-	"sluice/bench/load/fleet"
+	"sluice/bench/launch/collector"
 	"sluice/bench/load/puts"
 	"sluice/bench/process"
-	"sluice/bench/report/saved"
 	"sluice/bench/stats"
 	"sluice/internal/sleep"
 )
 
-const latencyUsage = `Usage: %s compare latency [flags]
+const about = `Sends puts of 256 bytes at fixed rates through all members, to etcd 3.7.4, Sluice, and Sluice with ` +
+	`every request traced. Latency counts from when a put was due. A server's line ends at the first rate that it ` +
+	`cannot keep up with, or at which it drops traces. With --watchers, all watch the leader, and the last on each of ` +
+	`ten connections is timed.
 
-Sends puts of 256 bytes at fixed rates through all members, to etcd 3.7.4, Sluice, and Sluice with every request
-traced. Latency counts from when a put was due. A server's line ends at the first rate that it cannot keep up with,
-or at which it drops traces. With --watchers, all watch the leader, and the last on each of ten connections is timed.
-
-All clusters keep running. They take turns for --duration until each has had --requests puts and at least --pairs
-turns. "stolen" is the CPU time that a hypervisor took, which lengthens all tails. To reduce it, use fewer cores.`
+All clusters keep running. They take turns for --duration until each has had --requests puts and at least --pairs ` +
+	`turns. "stolen" is the CPU time that a hypervisor took, which lengthens all tails. To reduce it, use fewer ` +
+	`cores.`
 
 const (
 	latencyConnections, latencyInFlight, latencyValueBytes = 6, 256, 256
@@ -49,72 +53,75 @@ type latencyLoad struct {
 	requests          int           // for each server and rate
 }
 
-func (c *comparison) latency(ctx context.Context, args []string) (err error) {
+// Run is the command compare latency.
+func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	var l latencyLoad
-	f := flags.New(c.Bench+" compare latency", fmt.Sprintf(latencyUsage, c.Bench))
+	c, f := compare.New(h, "latency", about)
 	f.IntVar(&l.members, "members", 3, "`number` of members")
 	f.IntVar(&l.watchers, "watchers", 0, "measure the delay of events to this `number` of watchers of every put instead")
 	f.DurationVar(&l.duration, "duration", 5*time.Second, "length of a turn")
 	f.IntVar(&l.requests, "requests", 10_000, "least `number` of puts for each server and rate")
-	control := f.String("control", "", "also measure this `program`: another build, or \"self\" to see the noise")
 	rates := f.String("rates", "100,500,1000,2000,4000,8000,16000", "ascending `list` of puts a second")
 	report := f.String("report", "", "draw the chart in this `file`: SVG if it ends in .svg, and otherwise HTML")
-	if err := c.parse(f, args); err != nil {
+	if err := c.Parse(f, args); err != nil {
 		return err
 	}
 	if err := l.complete(*rates); err != nil {
-		return err
+		return flags.Invalid(err)
 	}
-	servers, sink, err := c.serversWithTracing()
+	servers, err := c.Servers()
 	if err != nil {
 		return err
 	}
-	defer sink.server.Stop()
-	if *control == "self" {
-		*control = servers[0].Program
+	sink, err := collector.Counting()
+	if err != nil {
+		return err
 	}
-	if *control != "" {
-		servers = append(servers, launch.Server{Name: "control", Program: *control, Flags: c.sluiceFlags})
-	}
+	defer sink.Stop()
+	traced := launch.Server{Name: "traced", Program: servers[0].Program, Flags: sink.TraceAll(c.SluiceFlags)}
+	servers = slices.Insert(servers, 0, traced)
 	urls := map[string][]string{}
 	for _, server := range servers {
-		cluster, startErr := c.startWarm(ctx, server, l.members)
+		cluster, startErr := startWarm(ctx, c.Config(server, l.members, launch.LargeQuota))
 		if startErr != nil {
 			return fmt.Errorf("%s: %w", server.Name, startErr)
 		}
-		defer func() { err = errors.Join(err, cluster.Close()) }()
+		defer func() { err = errors.Join(err, cluster.Stop()) }()
 		urls[server.Name] = cluster.URLs
 	}
-	measured, err := l.alternate(slices.Sorted(maps.Keys(urls)), c.pairs, func(server string, rate int) (slice, error) {
-		c.progress.Showf("%s, %d puts a second", server, rate)
+	measured, err := l.alternate(slices.Sorted(maps.Keys(urls)), c.Pairs, func(server string, rate int) (slice, error) {
+		c.Progress.Showf("%s, %d puts a second", server, rate)
 		traces := 0
 		if server == "traced" {
 			traces = latencyConnections * l.putsPerConnection(rate)
 		}
 		return l.window(ctx, sink, traces, func() (slice, error) { return l.measure(ctx, urls[server], rate) })
 	})
-	c.progress.Clear()
-	return errors.Join(err, c.reportLatency(l, servers, measured), measured.chart(l).Store(*report))
+	c.Progress.Clear()
+	return errors.Join(err, l.report(c, servers, measured), measured.chart(l).Store(*report))
 }
 
-func (c *comparison) reportLatency(l latencyLoad, servers []launch.Server, measured curves) error {
-	c.results = newResults(l.String())
+func (l latencyLoad) report(c *compare.Comparison, servers []launch.Server, measured curves) (err error) {
+	c.Begin(l.String())
+	var failed []string
 	for _, s := range servers {
-		c.results.Runs = append(c.results.Runs, run{Server: s.Name, Flags: s.Flags, Figures: l.figures(measured[s.Name])})
+		err = cmp.Or(err, c.Add(s, compare.Run{Figures: l.figures(measured[s.Name])}))
+		failed = append(failed, fmt.Sprint(s.Name, " ", measured.failed(s.Name)))
 	}
-	c.out.Linef("%s; p50 / p99 in ms\n", l)
-	c.out.Table(measured.table(l.rates))
-	c.out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", stats.IntervalRoundsMin)
-	c.out.Table(measured.tails(l.rates))
+	c.Out.Linef("%s; p50 / p99 in ms\n", l)
+	c.Out.Table(measured.table(l.rates))
+	c.Out.Linef("Failed puts: %s.", strings.Join(failed, ", "))
+	c.Out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", stats.IntervalRoundsMin)
+	c.Out.Table(measured.tails(l.rates))
 	for _, server := range servers {
 		for _, rate := range l.rates {
 			if s := measured[server.Name][rate]; s.behind() > 0 {
-				c.out.Linef("At %d puts a second, %s fell behind, failed puts or dropped traces in %d of %d turns.",
+				c.Out.Linef("At %d puts a second, %s fell behind, failed puts or dropped traces in %d of %d turns.",
 					rate, server.Name, s.behind(), len(s))
 			}
 		}
 	}
-	return errors.Join(c.out.Err(), saved.Write(c.save, &c.results))
+	return errors.Join(err, c.Out.Err())
 }
 
 // complete reads the value of --rates, and checks the other flags.
@@ -133,31 +140,28 @@ func (l *latencyLoad) complete(rates string) error {
 	return nil
 }
 
-func (l latencyLoad) figures(byRate map[int]series) (figures []fleet.Figure) {
+func (l latencyLoad) figures(byRate map[int]series) (figures []compare.Figure) {
 	for _, rate := range l.rates {
 		if s := byRate[rate]; len(s) > 0 && !s.saturated() {
 			name := fmt.Sprintf("%d puts a second: ", rate)
-			figures = append(figures, fleet.Figure{Name: name + "p50, ms", Value: s.quantile(0.5)},
-				fleet.Figure{Name: name + "p99, ms", Value: s.quantile(0.99)},
-				fleet.Figure{Name: name + "stolen, %", Value: s.stolenPercent()})
+			figures = append(figures, compare.Figure{Name: name + "p50, ms", Value: s.quantile(0.5)},
+				compare.Figure{Name: name + "p99, ms", Value: s.quantile(0.99)},
+				compare.Figure{Name: name + "stolen, %", Value: s.stolenPercent()})
 		}
 	}
 	return figures
 }
 
 // startWarm starts a cluster and sends it some puts.
-func (c *comparison) startWarm(ctx context.Context, server launch.Server, count int) (*launch.Running, error) {
-	cluster, err := launch.Start(ctx, launch.Config{
-		Program: server.Program, Count: count, Parent: c.dir,
-		Flags: append([]string{launch.LargeQuota}, server.Flags...),
-	}, nil)
+func startWarm(ctx context.Context, cfg launch.Config) (*launch.Cluster, error) {
+	cluster, err := launch.Start(ctx, cfg, nil)
 	if err != nil {
 		return nil, err
 	}
 	warmUp := puts.Load{Connections: latencyConnections, InFlight: 1, ValueBytes: latencyValueBytes, Ops: 300}
 	_, err = warmUp.Run(ctx, cluster.URLs)
 	if err = errors.Join(err, sleep.OrError(ctx, latencyPause)); err != nil {
-		return nil, errors.Join(err, cluster.Close())
+		return nil, errors.Join(err, cluster.Stop())
 	}
 	return cluster, nil
 }
@@ -206,24 +210,31 @@ func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (slic
 		latency = &writes.Latency
 	}
 	behind := writes.Failed > 0 || time.Since(writes.Began).Seconds() > overrunMax*l.duration.Seconds()
-	return slice{latency, behind, process.ReadTicks().StolenPercentSince(before)}, nil
+	return slice{latency, writes.Failed, behind, process.ReadTicks().StolenPercentSince(before)}, nil
 }
 
 func (l latencyLoad) putsPerConnection(rate int) int {
 	return int(l.duration.Seconds()*float64(rate)) / latencyConnections
 }
 
+// traceCounter is the part of a collector that window uses.
+type traceCounter interface {
+	Reset(delay time.Duration)
+	Totals(members uint8) (whole, spans, bytes float64)
+	Drain(ctx context.Context) error
+}
+
 // window makes one run and the pause after it, which is the same for all servers. Members that deliver fewer than the
 // expected traces count as saturated, because that saves them the work that is being measured.
 func (l latencyLoad) window(
-	ctx context.Context, sink *collector, traces int, run func() (slice, error),
+	ctx context.Context, sink traceCounter, traces int, run func() (slice, error),
 ) (slice, error) {
-	sink.reset(0)
+	sink.Reset(0)
 	p, err := run()
 	err = errors.Join(err, sleep.OrError(ctx, latencyPause))
-	if whole, _, _ := sink.totals(uint8(l.members)); whole < wholeMin*float64(traces) {
+	if whole, _, _ := sink.Totals(uint8(l.members)); whole < wholeMin*float64(traces) {
 		p.saturated = true
-		err = errors.Join(err, sink.drain(ctx)) // late traces must not count for the next slice
+		err = errors.Join(err, sink.Drain(ctx)) // late traces must not count for the next slice
 	}
 	return p, err
 }

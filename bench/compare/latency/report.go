@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"sluice/bench/compare"
 	"sluice/bench/report/chart"
 	"sluice/bench/report/term"
 )
@@ -37,7 +38,7 @@ func (c curves) table(rates []int) term.Table {
 			case len(s) == 0:
 				row = append(row, "-")
 			default:
-				row = append(row, number(s.quantile(0.5))+" / "+number(s.quantile(0.99)))
+				row = append(row, compare.Number(s.quantile(0.5))+" / "+compare.Number(s.quantile(0.99)))
 			}
 		}
 		over := func(q float64) float64 { return c["Sluice"][rate].quantile(q) / c["etcd"][rate].quantile(q) }
@@ -50,10 +51,19 @@ func (c curves) table(rates []int) term.Table {
 	return t
 }
 
+func (c curves) failed(server string) (n int) {
+	for _, s := range c[server] {
+		for _, one := range s {
+			n += one.failed
+		}
+	}
+	return n
+}
+
 func (c curves) tails(rates []int) term.Table {
 	t := term.Table{Keys: 1, Head: []string{"puts/s", "Sluice / etcd", "traced / Sluice", "Sluice / control", "stolen"}}
 	for _, rate := range rates {
-		of := func(over, under string) string { return tailRatioText(c[over][rate], c[under][rate]) }
+		of := func(over, under string) string { return tailRatio(c[over][rate], c[under][rate]) }
 		t.Rows = append(t.Rows, []string{
 			fmt.Sprint(rate), of("Sluice", "etcd"), of("traced", "Sluice"), of("Sluice", "control"),
 			fmt.Sprintf("%.1f %%", slices.Concat(c["Sluice"][rate], c["etcd"][rate]).stolenPercent()),

@@ -1,15 +1,16 @@
 package latency
 
 import (
-	"fmt"
 	"math"
 
+	"sluice/bench/compare"
 	"sluice/bench/stats"
 )
 
 // slice is a few seconds of load on one server.
 type slice struct {
 	latency       *stats.Histogram
+	failed        int  // puts
 	saturated     bool // the server did not keep up
 	stolenPercent float64
 }
@@ -49,15 +50,6 @@ func (s series) quantile(q float64) float64 {
 	return float64(all.Quantile(q)) / 1e6
 }
 
-// tailRatio is stats.TailRatio, or NaN if either server has no p99.
-func tailRatio(over, under series) (ratio, low, high float64) {
-	ratio = over.quantile(0.99) / under.quantile(0.99)
-	if math.IsNaN(ratio) {
-		return ratio, ratio, ratio
-	}
-	return stats.TailRatio(over.latencies(), under.latencies())
-}
-
 func (s series) latencies() (all []*stats.Histogram) {
 	for _, one := range s {
 		all = append(all, one.latency)
@@ -65,13 +57,10 @@ func (s series) latencies() (all []*stats.Histogram) {
 	return all
 }
 
-func tailRatioText(over, under series) string {
-	ratio, low, high := tailRatio(over, under)
-	if math.IsNaN(ratio) {
+// tailRatio formats the ratio of the p99, or a dash if either server has none.
+func tailRatio(over, under series) string {
+	if math.IsNaN(over.quantile(0.99) / under.quantile(0.99)) {
 		return "-"
 	}
-	if len(over) < stats.IntervalRoundsMin {
-		return fmt.Sprintf("%.2f", ratio)
-	}
-	return fmt.Sprintf("%.2f (%.2f to %.2f)", ratio, low, high)
+	return compare.TailRatio(over.latencies(), under.latencies())
 }

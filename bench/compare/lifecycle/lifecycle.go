@@ -1,3 +1,4 @@
+// Package lifecycle times the founding of a cluster, and the replacement of a member by hand and by itself.
 package lifecycle
 
 import (
@@ -12,17 +13,16 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/command/flags"
+	"sluice/bench/command/host"
+	"sluice/bench/compare"
 	"sluice/bench/launch"
-	"sluice/bench/load/fleet"
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 )
 
-const lifecycleUsage = `Usage: %s compare lifecycle [flags]
-
-Starts three empty members at once, fills them, and replaces a follower while a client writes through all endpoints. ` +
-	`The manual replacement is member remove, add and promote without pauses. Sluice then replaces the member again ` +
-	`with --initial-cluster-state=auto. etcd cannot, and shows 0 there.`
+const about = `Starts three empty members at once, fills them, and replaces a follower while a client writes ` +
+	`through all endpoints. The manual replacement is member remove, add and promote without pauses. Sluice then ` +
+	`replaces the member again with --initial-cluster-state=auto. etcd cannot, and shows 0 there.`
 
 const (
 	lifecycleValueBytes = 4000
@@ -32,30 +32,28 @@ const (
 	writeTimeout, writePause = 5 * time.Second, 5 * time.Millisecond
 )
 
-func (c *comparison) lifecycle(ctx context.Context, args []string) error {
-	f := flags.New(c.Bench+" compare lifecycle", fmt.Sprintf(lifecycleUsage, c.Bench))
+// Run is the command compare lifecycle.
+func Run(ctx context.Context, h host.Host, args []string) error {
+	c, f := compare.New(h, "lifecycle", about)
 	keys := f.Int("keys", 250_000, "`number` of keys, with values of 4,000 bytes")
-	if err := c.parse(f, args); err != nil {
+	if err := c.Parse(f, args); err != nil {
 		return err
 	}
 	if *keys < 1 {
-		return errors.New("--keys must be at least 1")
+		return flags.Invalid(errors.New("--keys must be at least 1"))
 	}
 	load := fmt.Sprintf("Three members with %d MB of values", *keys*lifecycleValueBytes/1e6)
-	return c.each(ctx, load, func(server launch.Server) (run, error) {
-		figures, err := measureLifecycle(ctx, server, c.dir, *keys)
+	return c.Each(ctx, load, func(server launch.Server) (compare.Run, error) {
+		figures, err := measure(ctx, c.Config(server, 3, launch.LargeQuota), server.Name != "etcd", *keys)
 		for _, figure := range figures {
-			c.out.Linef("  %s: %s", figure.Name, number(figure.Value))
+			c.Out.Linef("  %s: %s", figure.Name, compare.Number(figure.Value))
 		}
-		return run{Figures: figures}, err
+		return compare.Run{Figures: figures}, err
 	})
 }
 
-func measureLifecycle(ctx context.Context, server launch.Server, dir string, keys int) (_ []fleet.Figure, err error) {
-	auto := server.Name != "etcd"
-	cfg := launch.Config{
-		Program: server.Program, Count: 3, Parent: dir, Flags: slices.Concat([]string{launch.LargeQuota}, server.Flags),
-	}
+// measure takes one cluster through all steps. auto says whether its members can replace themselves.
+func measure(ctx context.Context, cfg launch.Config, auto bool, keys int) (_ []compare.Figure, err error) {
 	if auto {
 		cfg.Flags = append(cfg.Flags, launch.AutoState)
 	}
@@ -65,8 +63,12 @@ func measureLifecycle(ctx context.Context, server launch.Server, dir string, key
 		return nil, err
 	}
 	founding := time.Since(began)
-	defer func() { err = errors.Join(err, c.Close()) }()
-	if err := launch.Fill(ctx, c.Client, keys, 16, 10, func(i int) clientv3.Op {
+	defer func() { err = errors.Join(err, c.Stop()) }()
+	leader, err := c.Client(c.FirstLeader)
+	if err != nil {
+		return nil, err
+	}
+	if err := launch.Fill(ctx, leader, keys, 16, 10, func(i int) clientv3.Op {
 		value := make([]byte, lifecycleValueBytes)
 		_, _ = rand.Read(value) // never fails
 		return clientv3.OpPut(fmt.Sprintf("key/%08d", i), string(value))
@@ -74,11 +76,11 @@ func measureLifecycle(ctx context.Context, server launch.Server, dir string, key
 		return nil, err
 	}
 	var automatic replacement
-	manual, err := replaceFollower(ctx, c, func(d *process.Daemon) error { return replaceByHand(ctx, c, d) })
+	manual, err := replaceFollower(ctx, c, func(d *process.Daemon) error { return replaceByHand(ctx, c, leader, d) })
 	if err == nil && auto {
 		automatic, err = replaceFollower(ctx, c, func(d *process.Daemon) error { return d.Start(ctx) })
 	}
-	return []fleet.Figure{
+	return []compare.Figure{
 		{Name: "founding, s", Value: founding.Seconds()},
 		{Name: "manual replacement, s", Value: manual.took.Seconds()},
 		{Name: "manual replacement, failed writes", Value: manual.failed},
@@ -95,9 +97,9 @@ type replacement struct {
 
 // replaceFollower deletes a follower's data, and times replace, which returns when that member is a healthy voter.
 func replaceFollower(
-	ctx context.Context, c *launch.Running, replace func(*process.Daemon) error,
+	ctx context.Context, c *launch.Cluster, replace func(*process.Daemon) error,
 ) (r replacement, err error) {
-	d := c.Members[slices.IndexFunc(c.Members, func(d *process.Daemon) bool { return d != c.Leader })]
+	d := c.Members[slices.IndexFunc(c.Members, func(d *process.Daemon) bool { return d != c.FirstLeader })]
 	d.Kill()
 	if err := os.RemoveAll(d.Dir); err != nil {
 		return r, err
@@ -128,15 +130,15 @@ func replaceFollower(
 	return r, err
 }
 
-func replaceByHand(ctx context.Context, c *launch.Running, d *process.Daemon) error {
+func replaceByHand(ctx context.Context, c *launch.Cluster, leader *clientv3.Client, d *process.Daemon) error {
 	old, err := c.ID(ctx, d)
 	if err != nil {
 		return err
 	}
-	if _, err := c.Client.MemberRemove(ctx, old); err != nil {
+	if _, err := leader.MemberRemove(ctx, old); err != nil {
 		return err
 	}
-	if _, err := c.Client.MemberAddAsLearner(ctx, []string{d.Peer}); err != nil {
+	if _, err := leader.MemberAddAsLearner(ctx, []string{d.Peer}); err != nil {
 		return err
 	}
 	usual := d.Extra

@@ -2,7 +2,6 @@ package shapes
 
 import (
 	"fmt"
-	"io"
 	"strings"
 
 	"sluice/bench/report/term"
@@ -26,8 +25,9 @@ const (
 	markGrows    = "GROWS"
 )
 
-const legend = `ratio: etcd's CPU divided by Sluice's. growth: the cost at 10 N divided by the cost at N, in ` +
-	`parentheses if the operation itself grows. Memory is the resident peak at 10 N, including the setup.`
+const legend = `µs: CPU time per operation at 10 N. ratio: etcd's divided by Sluice's. growth: the cost at 10 N ` +
+	`divided by the cost at N, in parentheses if the operation itself grows. MiB: the resident peak at 10 N, ` +
+	`including the setup. A shape in which a call fails has no row.`
 
 // cost is the outcome of one run.
 type cost struct {
@@ -64,22 +64,24 @@ func (r result) marks() (marks []string) {
 	return marks
 }
 
-func newReport(w io.Writer) *term.Report {
-	out := &term.Report{Out: w, Widths: []int{-19, 7, 7, 6, 6, 6, 6, 6, 5, -1}}
-	out.Linef("%35s %13s %13s %12s", "CPU µs at 10 N", "ratio", "growth", "peak MiB")
-	out.Row("shape", "Sluice", "etcd", "N", "10 N", "Sluice", "etcd", "Sluice", "etcd")
-	return out
+func startTable(out *term.Writer) func(cells ...string) {
+	return out.Stream(term.Table{Keys: 1, Text: []int{9}, Head: []string{
+		"shape", "Sluice µs", "etcd µs", "ratio at N", "ratio at 10 N", "Sluice growth", "etcd growth",
+		"Sluice MiB", "etcd MiB", "",
+	}}, 19, 7, 6, 5, 7, 6, 6, 6, 4, 14)
 }
 
-func (r result) print(out *term.Report) {
+func (r result) cells() []string {
 	growthFormat := "%.1f"
 	if r.shape.Load.grows {
 		growthFormat = "(%.1f)"
 	}
-	out.Row(r.shape.Name, number(r.sluice[large].micros), number(r.etcd[large].micros),
+	return []string{
+		r.shape.Name, number(r.sluice[large].micros), number(r.etcd[large].micros),
 		number(r.ratio(small)), number(r.ratio(large)),
 		fmt.Sprintf(growthFormat, growth(r.sluice)), fmt.Sprintf(growthFormat, growth(r.etcd)),
-		fmt.Sprint(r.sluice[large].peak>>20), fmt.Sprint(r.etcd[large].peak>>20), strings.Join(r.marks(), " "))
+		fmt.Sprint(r.sluice[large].peak >> 20), fmt.Sprint(r.etcd[large].peak >> 20), strings.Join(r.marks(), " "),
+	}
 }
 
 // number formats x with at least two significant digits.

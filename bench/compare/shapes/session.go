@@ -42,23 +42,24 @@ type session struct {
 }
 
 // runOnce starts a member, runs a shape at size n and removes the member.
-func runOnce(ctx context.Context, server launch.Server, sh shape, n int, factor float64) (_ cost, err error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(1, factor)*float64(runMax)))
+func (o options) runOnce(ctx context.Context, server launch.Server, sh shape, n int) (_ cost, err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(1, o.factor)*float64(runMax)))
 	defer cancel()
-	flags := append([]string{launch.LargeQuota, "--bcrypt-cost=4"}, server.Flags...)
-	cfg := launch.Config{Program: server.Program, Count: 1, Flags: flags, Prefix: "sluice-shapes-"}
-	c, err := launch.Start(ctx, cfg, nil)
+	c, err := launch.Start(ctx, o.Config(server, 1, launch.LargeQuota, "--bcrypt-cost=4"), nil)
 	if err != nil {
 		return cost{}, fmt.Errorf("start %s: %w", server.Name, err)
 	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	d := c.Leader
+	defer func() { err = errors.Join(err, c.Stop()) }()
+	d := c.FirstLeader
 	defer func() {
 		if err = launch.Explain(d, err); err != nil {
 			err = fmt.Errorf("%s at size %d: %w", server.Name, n, err)
 		}
 	}()
-	s := &session{Client: c.Client, member: d, factor: factor}
+	s := &session{member: d, factor: o.factor}
+	if s.Client, err = c.Client(d); err != nil {
+		return cost{}, err
+	}
 	defer func() { _ = s.Close() }() // a login replaces the client
 	if err := sh.Load.run(ctx, s, n); err != nil {
 		return cost{}, err

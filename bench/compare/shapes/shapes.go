@@ -1,5 +1,9 @@
 // Package shapes has the command that looks for performance cliffs: it runs unusual loads at two sizes on Sluice and
 // on etcd, and compares the servers' CPU time per operation.
+//
+// It takes the server's CPU time per operation at N and 10 N, with background work and without the setup. A shape
+// is COSTLIER if it costs more than on etcd, and GROWS if its cost more than doubles although the operation does not
+// grow. Ratios move by a third between runs, so one near 1 is a tie.
 package shapes
 
 import (
@@ -10,15 +14,14 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
+	"sluice/bench/compare"
 	"sluice/bench/launch"
 	"sluice/bench/report/term"
 )
 
-const usage = `Usage: %s shapes [flags]
-
-Runs unusual loads at the sizes N and 10 N on one member of Sluice and one of etcd 3.7.4. A shape is marked if ` +
-	`Sluice uses more CPU than etcd, or if its cost per operation more than doubles although the operation itself ` +
-	`does not grow. Needs Linux. --list describes the shapes.`
+const about = `Runs unusual loads at the sizes N and 10 N on one member of Sluice and one of etcd 3.7.4. A shape ` +
+	`is marked if Sluice uses more CPU than etcd, or if its cost per operation more than doubles although the ` +
+	`operation itself does not grow. Needs Linux. --list describes the shapes.`
 
 type shape = flags.Scenario[load]
 
@@ -45,22 +48,22 @@ func allShapes() []shape {
 }
 
 type options struct {
+	*compare.Comparison
 	shapes      []shape
 	factor      float64
 	attempts    int
 	list, check bool
-	sluiceFlags []string
 }
 
 func parse(h host.Host, args []string) (o options, err error) {
-	f := flags.New(h.Bench+" shapes", fmt.Sprintf(usage, h.Bench))
+	c, f := compare.New(h, "shapes", about)
+	o.Comparison = c
 	only := f.String("only", "", "comma-separated `shapes` to run; watch selects all watch-* (default all)")
 	f.Float64Var(&o.factor, "factor", 1, "multiply N and the number of repeated operations by this `number`")
 	f.IntVar(&o.attempts, "attempts", 2, "measure a marked shape up to this `number` of times; the lowest costs count")
 	f.BoolVar(&o.list, "list", false, "describe the shapes and exit")
 	f.BoolVar(&o.check, "check", false, "exit with status 1 if a shape is marked")
-	extra := f.Member()
-	if err := f.Read(args, h.Stdout); err != nil {
+	if err := c.Parse(f, args, "pairs", "alone", "control", "json"); err != nil {
 		return o, err
 	}
 	if !(o.factor > 0 && o.factor <= 100) {
@@ -69,7 +72,6 @@ func parse(h host.Host, args []string) (o options, err error) {
 	if o.attempts < 1 {
 		return o, errors.New("--attempts must be at least 1")
 	}
-	o.sluiceFlags = extra()
 	o.shapes, err = flags.Select(allShapes(), *only, "shape")
 	return o, err
 }
@@ -77,13 +79,13 @@ func parse(h host.Host, args []string) (o options, err error) {
 // scaled returns n times factor, and at least 1.
 func scaled(n int, factor float64) int { return max(1, int(float64(n)*factor)) }
 
-// Run is the shapes command.
+// Run is the command compare shapes.
 func Run(ctx context.Context, h host.Host, args []string) error {
 	o, err := parse(h, args)
 	if err != nil {
 		return flags.Invalid(err)
 	}
-	out := term.NewWriter(h.Stdout)
+	out := o.Out
 	if o.list {
 		t := term.Table{Head: []string{"shape", "N", "operation"}, Keys: 1, Text: []int{2}}
 		for _, s := range o.shapes {
@@ -92,11 +94,11 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 		out.Table(t)
 		return out.Err()
 	}
-	servers, err := launch.Servers(h, o.sluiceFlags, false)
+	servers, err := o.Servers()
 	if err != nil {
 		return err
 	}
-	table := newReport(h.Stdout)
+	printRow := startTable(out)
 	var failures error
 	marked, failed := 0, 0
 	for _, s := range o.shapes {
@@ -105,13 +107,13 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", s.Name, err))
 			failed++
 		} else {
-			r.print(table)
+			printRow(r.cells()...)
 			if len(r.marks()) > 0 {
 				marked++
 			}
 		}
-		if ctx.Err() != nil || table.Err != nil {
-			return errors.Join(failures, table.Err)
+		if ctx.Err() != nil || out.Err() != nil {
+			return errors.Join(failures, out.Err())
 		}
 	}
 	total := fmt.Sprintf("%d of %s marked", marked, term.Count(len(o.shapes)-failed, "shape"))
@@ -132,11 +134,11 @@ func (o options) compare(ctx context.Context, s shape, sluice, etcd launch.Serve
 	for range o.attempts {
 		for size, times := range [sizes]int{1, sizeRatio} {
 			n := scaled(s.Load.n, o.factor) * times
-			ours, err := runOnce(ctx, sluice, s, n, o.factor)
+			ours, err := o.runOnce(ctx, sluice, s, n)
 			if err != nil {
 				return r, err
 			}
-			theirs, err := runOnce(ctx, etcd, s, n, o.factor)
+			theirs, err := o.runOnce(ctx, etcd, s, n)
 			if err != nil {
 				return r, err
 			}

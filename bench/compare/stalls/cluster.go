@@ -19,7 +19,7 @@ const leaseSeconds = 24 * 60 * 60
 
 // cluster is one server's members, each on its own volume and with its own client.
 type cluster struct {
-	*launch.Running
+	*launch.Cluster
 	name    string
 	volumes *volumes.Model
 	clients []client
@@ -31,10 +31,9 @@ type client struct {
 	lease clientv3.LeaseID
 }
 
-func startCluster(ctx context.Context, server launch.Server, model *volumes.Model) (_ *cluster, err error) {
-	c := &cluster{name: server.Name, volumes: model}
-	cfg := launch.Config{Program: server.Program, Count: memberCount, Flags: server.Flags, Prefix: "sluice-stalls-"}
-	c.Running, err = launch.Start(ctx, cfg, func(described *launch.Cluster) error {
+func startCluster(ctx context.Context, name string, cfg launch.Config, model *volumes.Model) (_ *cluster, err error) {
+	c := &cluster{name: name, volumes: model}
+	c.Cluster, err = launch.Start(ctx, cfg, func(described *launch.Cluster) error {
 		for i, d := range described.Members {
 			d.Dir = filepath.Join(model.Dir(i), "data")
 		}
@@ -44,24 +43,17 @@ func startCluster(ctx context.Context, server launch.Server, model *volumes.Mode
 		return nil, err
 	}
 	for _, d := range c.Members {
-		connection, err := d.Connect()
+		connection, err := c.Client(d)
 		if err != nil {
-			return nil, errors.Join(err, c.close())
+			return nil, errors.Join(err, c.Stop())
 		}
 		granted, err := connection.Grant(ctx, leaseSeconds)
 		if err != nil {
-			return nil, errors.Join(err, connection.Close(), c.close())
+			return nil, errors.Join(err, c.Stop())
 		}
 		c.clients = append(c.clients, client{connection, granted.ID})
 	}
 	return c, nil
-}
-
-func (c *cluster) close() error {
-	for _, client := range c.clients {
-		_ = client.Close() // all its calls have returned
-	}
-	return c.Close()
 }
 
 // leader waits until every member is healthy and serves its client, and returns the leader's position.
@@ -74,7 +66,7 @@ func (c *cluster) leader(ctx context.Context) (int, error) {
 			return 0, err
 		}
 	}
-	d, err := c.Cluster.Leader(ctx)
+	d, err := c.Leader(ctx)
 	return slices.Index(c.Members, d), err
 }
 

@@ -2,9 +2,9 @@ package stalls
 
 import (
 	"fmt"
-	"io"
 	"time"
 
+	"sluice/bench/compare"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
@@ -51,26 +51,22 @@ func tailRatio(sides [2][]turn, include func(sample) bool) string {
 			latencies[side] = append(latencies[side], &count([]turn{t}, include).latency)
 		}
 	}
-	ratio, low, high := stats.TailRatio(latencies[0], latencies[1])
-	if len(sides[0]) < stats.IntervalRoundsMin {
-		return fmt.Sprintf("%.3f", ratio)
-	}
-	return fmt.Sprintf("%.3f (%.3f-%.3f)", ratio, low, high)
+	return compare.TailRatio(latencies[0], latencies[1])
 }
 
-func reportRandom(w io.Writer, other string, sides [2][]turn, noQuorum float64) error {
-	out := term.Report{Out: w, Widths: []int{-12, -7, 8, 8, 12, 7, 21}}
-	out.Linef("Two volumes stalled together %.2f %% of the time.", 100*noQuorum)
-	out.Row("", "", "p50, ms", "p99, ms", "waited", "failed", "p99 ratio (95% CI)")
+func reportRandom(out *term.Writer, other string, sides [2][]turn, noQuorum float64) {
+	t := term.Table{Keys: 2, Head: []string{"", "", "p50, ms", "p99, ms", "waited", "failed", "p99 ratio (95% CI)"}}
 	for k, name := range kindNames {
 		ofKind := func(s sample) bool { return s.kind == kind(k) }
-		ours, theirs := count(sides[0], ofKind), count(sides[1], ofKind)
-		out.Row(name, "Sluice", ours.millis(0.5), ours.millis(0.99), ours.waitedShare(), fmt.Sprint(ours.failed),
-			tailRatio(sides, ofKind))
-		out.Row("", other, theirs.millis(0.5), theirs.millis(0.99), theirs.waitedShare(), fmt.Sprint(theirs.failed))
+		row := func(name, server string, turns []turn, ratio string) []string {
+			n := count(turns, ofKind)
+			return []string{name, server, n.millis(0.5), n.millis(0.99), n.waitedShare(), fmt.Sprint(n.failed), ratio}
+		}
+		t.Rows = append(t.Rows, row(name, "Sluice", sides[0], tailRatio(sides, ofKind)), row("", other, sides[1], ""))
 	}
+	out.Linef("Two volumes stalled together %.2f %% of the time.", 100*noQuorum)
+	out.Table(t)
 	out.Linef("Turns that ended with a new leader: Sluice %d, %s %d.", newLeaders(sides[0]), other, newLeaders(sides[1]))
-	return out.Err
 }
 
 func newLeaders(turns []turn) (n int) {
@@ -82,24 +78,24 @@ func newLeaders(turns []turn) (n int) {
 	return n
 }
 
-func singleReport(w io.Writer) *term.Report {
-	out := &term.Report{Out: w, Widths: []int{-9, -7, -15, 11, 11, 11, 11, 7, 12, 11}}
-	out.Row("", "", "", "puts", "reads", "renewals", "events")
-	out.Row("stalled", "server", "through", "waited", "waited", "waited", "waited", "failed", "longest, ms", "new leader")
-	return out
+func startSingleTable(out *term.Writer) func(cells ...string) {
+	return out.Stream(term.Table{Keys: 3, Head: []string{
+		"stalled", "server", "through", "puts waited", "reads waited", "renewals waited", "events waited", "failed",
+		"longest, ms", "new leader",
+	}}, 8, 7, 7, 9, 9, 9, 9, 6, 8, 6)
 }
 
 // covers reports whether a sample was due so early in the stall that waiting for its end would count as having waited.
 func (st stall) covers(s sample) bool { return st.at <= s.due && s.due < st.at+st.length-waitedMin }
 
-func reportSingle(out *term.Report, role, server string, st stall, turns []turn) {
-	for i, through := range []string{"that member", "other members"} {
+func reportSingle(printRow func(cells ...string), role, server string, st stall, turns []turn) {
+	for i, through := range []string{"itself", "others"} {
 		during := func(s sample) bool { return st.covers(s) && (s.role == st.role) == (i == 0) }
 		row := []string{role, server, through}
 		for k := range kindNames {
 			row = append(row, count(turns, func(s sample) bool { return during(s) && s.kind == kind(k) }).waitedShare())
 		}
 		all := count(turns, during)
-		out.Row(append(row, fmt.Sprint(all.failed), all.millis(1), fmt.Sprintf("%d/%d", newLeaders(turns), len(turns)))...)
+		printRow(append(row, fmt.Sprint(all.failed), all.millis(1), fmt.Sprintf("%d/%d", newLeaders(turns), len(turns)))...)
 	}
 }

@@ -1,8 +1,8 @@
-// Command stalls compares Sluice with etcd on three members whose volumes stall independently. It needs root, Linux
+// Package stalls compares Sluice with etcd on three members whose volumes stall independently. It needs root, Linux
 // and a quiet machine.
 //
-//	go run ./bench/compare/stalls
-//	go run ./bench/compare/stalls -only random -pairs 40 -seed 2
+//	go run ./bench compare stalls
+//	go run ./bench compare stalls --only random --pairs 40 --seed 2
 //
 // # Volumes
 //
@@ -20,7 +20,7 @@
 // # Scenarios
 //
 // Both clusters keep running, and take turns in ABBA order. The turns of a pair have the same stalls, by role: leader,
-// first follower and second follower. -together runs the two turns at once. That halves the time, but the clusters
+// first follower and second follower. --together runs the two turns at once. That halves the time, but the clusters
 // then compete for the cores.
 //
 // In random, each volume stalls for 300 ms at a random time in each turn of 6 s. Two volumes stall together for
@@ -35,17 +35,14 @@ package stalls
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"os"
-	"strings"
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/launch"
+	"sluice/bench/command/host"
+	"sluice/bench/compare"
 	"sluice/bench/launch/volumes"
 	"sluice/bench/load/loop"
-	"sluice/bench/programs"
 	"sluice/bench/stats"
 )
 
@@ -62,59 +59,55 @@ var scenarios = []flags.Scenario[single]{
 	{Name: "30s", About: "one volume stalls for 30 s", Load: single{30 * time.Second, 1}},
 }
 
+const about = `Measures the latency of three members whose volumes stall independently, on Sluice and on etcd ` +
+	`3.7.4. --control takes the place of etcd. --pairs counts the turns with random stalls; fewer than the default ` +
+	`give no interval. Needs root and Linux. See go doc ./bench/compare/stalls.`
+
 // comparison is one invocation.
 type comparison struct {
-	pairs    int
+	*compare.Comparison
 	seed     uint64
-	flags    []string // for Sluice
-	other    string   // the program to compare with; empty for etcd
 	together bool
 
 	clusters [2]*cluster // Sluice and the other
 }
 
-func main() {
-	var c comparison
-	only := flag.String("only", "", "comma-separated scenarios: random, 600ms, 2s or 30s (default all)")
-	extra := flag.String("sluice-flags", "", "further flags for Sluice's members")
-	flag.IntVar(&c.pairs, "pairs", stats.IntervalRoundsMin,
-		fmt.Sprintf("pairs of turns with random stalls, of %v each; fewer give no interval", randomTurn))
-	flag.Uint64Var(&c.seed, "seed", 1, "seed of the random stalls")
-	flag.StringVar(&c.other, "against", "", "a program to compare with instead of etcd, such as an earlier Sluice")
-	flag.BoolVar(&c.together, "together", false, "run the two turns of a pair at once")
-	flag.Parse()
-	c.flags = strings.Fields(*extra)
-	flags.Main("stalls", func(ctx context.Context) error { return c.run(ctx, *only) })
-}
-
-func (c *comparison) run(ctx context.Context, names string) (err error) {
-	if c.pairs < 1 {
-		return errors.New("-pairs must be positive")
-	}
-	chosen, err := flags.Select(scenarios, names, "scenario")
-	if err != nil {
+// Run is the command compare stalls.
+func Run(ctx context.Context, h host.Host, args []string) (err error) {
+	shared, f := compare.New(h, "stalls", about)
+	c := &comparison{Comparison: shared}
+	c.Pairs = stats.IntervalRoundsMin
+	only := f.String("only", "", "comma-separated `scenarios`: random, 600ms, 2s or 30s (default all)")
+	f.Uint64Var(&c.seed, "seed", 1, "`seed` of the random stalls")
+	f.BoolVar(&c.together, "together", false, "run the two turns of a pair at once")
+	if err := c.Parse(f, args, "alone", "json"); err != nil {
 		return err
 	}
-	servers, err := c.servers()
+	chosen, err := flags.Select(scenarios, *only, "scenario")
+	if err != nil {
+		return flags.Invalid(err)
+	}
+	c.Alone = c.Control != ""
+	servers, err := c.Servers()
 	if err != nil {
 		return err
 	}
 	for side, server := range servers {
 		var model *volumes.Model
-		if model, err = volumes.Mount("standard", "", memberCount); err != nil {
+		if model, err = volumes.Mount("standard", c.Dir, memberCount); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, model.Unmount()) }()
-		if c.clusters[side], err = startCluster(ctx, server, model); err != nil {
+		if c.clusters[side], err = startCluster(ctx, server.Name, c.Config(server, memberCount), model); err != nil {
 			return fmt.Errorf("start %s: %w", server.Name, err)
 		}
-		defer func() { err = errors.Join(err, c.clusters[side].close()) }()
+		defer func() { err = errors.Join(err, c.clusters[side].Stop()) }()
 	}
 	if _, err := c.pair(ctx, []int{0, 1}, schedule{length: warmUp}); err != nil {
 		return fmt.Errorf("warm up: %w", err)
 	}
 	for _, s := range chosen {
-		fmt.Printf("\n%s: %s\n", s.Name, s.About)
+		c.Out.Linef("\n%s: %s", s.Name, s.About)
 		if s.Load.length == 0 {
 			err = c.random(ctx)
 		} else {
@@ -124,24 +117,7 @@ func (c *comparison) run(ctx context.Context, names string) (err error) {
 			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 	}
-	return nil
-}
-
-func (c *comparison) servers() ([]launch.Server, error) {
-	defer programs.CleanUp()
-	sluice, err := programs.Sluice()
-	if err != nil {
-		return nil, err
-	}
-	other := launch.Server{Name: "other", Program: c.other}
-	if c.other == "" {
-		tools, err := programs.Oracle()
-		if err != nil {
-			return nil, err
-		}
-		other = launch.Server{Name: "etcd", Program: tools.Etcd}
-	}
-	return []launch.Server{{Name: "Sluice", Program: sluice, Flags: c.flags}, other}, nil
+	return c.Out.Err()
 }
 
 // pair runs one turn on each side, in the given order.
@@ -163,7 +139,7 @@ func (c *comparison) pair(ctx context.Context, sides []int, s schedule) (turns [
 func (c *comparison) random(ctx context.Context) error {
 	var sides [2][]turn
 	var noQuorum time.Duration
-	for n, order := range stats.Rounds(c.pairs, 0, 1) {
+	for n, order := range stats.Rounds(c.Pairs, 0, 1) {
 		s := randomSchedule(c.seed, n)
 		turns, err := c.pair(ctx, order, s)
 		if err != nil {
@@ -172,12 +148,13 @@ func (c *comparison) random(ctx context.Context) error {
 		sides[0], sides[1] = append(sides[0], turns[0]), append(sides[1], turns[1])
 		noQuorum += s.withoutQuorum()
 	}
-	share := noQuorum.Seconds() / (randomTurn.Seconds() * float64(c.pairs))
-	return reportRandom(os.Stdout, c.clusters[1].name, sides, share)
+	share := noQuorum.Seconds() / (randomTurn.Seconds() * float64(c.Pairs))
+	reportRandom(c.Out, c.clusters[1].name, sides, share)
+	return nil
 }
 
 func (c *comparison) single(ctx context.Context, load single) error {
-	out := singleReport(os.Stdout)
+	printRow := startSingleTable(c.Out)
 	for role, name := range []string{"leader", "follower"} {
 		s := singleSchedule(role, load.length)
 		var sides [2][]turn
@@ -189,8 +166,8 @@ func (c *comparison) single(ctx context.Context, load single) error {
 			sides[0], sides[1] = append(sides[0], turns[0]), append(sides[1], turns[1])
 		}
 		for side, turns := range sides {
-			reportSingle(out, name, c.clusters[side].name, s.stalls[0], turns)
+			reportSingle(printRow, name, c.clusters[side].name, s.stalls[0], turns)
 		}
 	}
-	return out.Err
+	return nil
 }

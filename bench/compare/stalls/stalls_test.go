@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sluice/bench/report/term"
 )
 
 func TestRandomStallsAreSeededAndIndependent(t *testing.T) {
@@ -35,7 +37,7 @@ func TestOneBadTurnDecidesThePercentile(t *testing.T) {
 	turnOf := func(took time.Duration) turn { return turn{samples: []sample{{took: took}}} }
 	sides := [2][]turn{slices.Repeat([]turn{turnOf(5)}, 20), slices.Repeat([]turn{turnOf(50)}, 20)}
 	sides[0][0] = turnOf(50)
-	if got, want := tailRatio(sides, func(sample) bool { return true }), "1.000 (0.100-1.000)"; got != want {
+	if got, want := tailRatio(sides, func(sample) bool { return true }), "1.00 (0.10-1.00)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -51,11 +53,11 @@ func TestSingleStallCountsOnlyCallsThatCouldWaitForIt(t *testing.T) {
 		{kind: read, role: 0, due: 400 * ms, took: 3 * ms},
 	}
 	var text strings.Builder
-	out := singleReport(&text)
+	printRow := startSingleTable(term.NewWriter(&text))
 	text.Reset()
-	reportSingle(out, "follower", "Sluice", st, []turn{{samples: samples}})
-	want := "follower Sluice that member 1/2 0/0 0/0 0/0 1 600.0 0/1 " +
-		"follower Sluice other members 0/0 0/1 0/0 0/0 0 3.0 0/1"
+	reportSingle(printRow, "follower", "Sluice", st, []turn{{samples: samples}})
+	want := "follower Sluice itself 1/2 0/0 0/0 0/0 1 600.0 0/1 " +
+		"follower Sluice others 0/0 0/1 0/0 0/0 0 3.0 0/1"
 	if got := strings.Join(strings.Fields(text.String()), " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -19,9 +19,6 @@ const baselineMax = 5 * time.Second
 // compact overwrites some keys, and compares one client's puts before and during the compaction of that history. The
 // CPU time includes those puts.
 func (t *trial) compact(ctx context.Context) error {
-	if t.history == 0 {
-		return nil
-	}
 	if err := run(ctx, launch.Address(t.member), t.transactions(t.history)); err != nil {
 		return fmt.Errorf("overwrite keys: %w", err)
 	}
@@ -47,11 +44,10 @@ func (t *trial) compact(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.verify(ctx, t.member)
-	return err
+	return t.verify(ctx)
 }
 
-// measurePuts reports the first member's usage during work, and the puts of a client that writes without a pause.
+// measurePuts reports the member's usage during work, and the puts of a client that writes without a pause.
 func (t *trial) measurePuts(
 	ctx context.Context, c *clientv3.Client, step, note string, work func(context.Context) error,
 ) error {

@@ -6,37 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	bolt "go.etcd.io/bbolt"
 
-	"sluice/bench/launch"
-	"sluice/bench/load/lean"
-	"sluice/bench/load/loop"
-	"sluice/bench/process"
 	"sluice/stages/wire"
 )
 
 const (
-	// paddingEntries is more than either server keeps in its log by default. The log does not hold the keys of a
-	// direct fill, so a new member must receive a snapshot.
-	paddingEntries = 30_000
-	commitBytes    = 32 << 20
-	recordFill     = 0.9 // as both servers fill the pages of bucket key
+	commitBytes = 32 << 20
+	recordFill  = 0.9 // as both servers fill the pages of bucket key
 )
-
-// padding is a load of deletes that match no key. Each adds a log entry, but no revision.
-func padding() lean.Load {
-	next := func(_ int, _ time.Time, dst []byte) (string, []byte) {
-		return "/etcdserverpb.KV/DeleteRange", wire.AppendBytesField(dst, 1, []byte("absent"))
-	}
-	return lean.Load{Plan: loop.Plan{InFlight: 256, Calls: paddingEntries}, Next: next}
-}
-
-// PadLog fills a member's log, so that a new member must receive a snapshot.
-func PadLog(ctx context.Context, d *process.Daemon) error {
-	return run(ctx, launch.Address(d), padding())
-}
 
 // writeRecords adds the records that the transactions would create to the database of a stopped member without
 // keys. It returns the size of the database.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
+	"sluice/bench/compare"
 	"sluice/bench/compare/store/life"
-	"sluice/bench/load/fleet"
 	"sluice/bench/programs"
 	"sluice/bench/report/saved"
 )
@@ -46,7 +46,7 @@ func (o *lifeOptions) checkFlags(f *flags.Set) error {
 			return fmt.Errorf("--%s requires --life", name)
 		}
 	}
-	for _, name := range []string{"value-bytes", "revisions", "orderly", "pairs"} {
+	for _, name := range []string{"value-bytes", "revisions", "orderly", "pairs", "control"} {
 		if f.Given(name) && o.enabled {
 			return fmt.Errorf("--%s cannot be combined with --life", name)
 		}
@@ -57,14 +57,14 @@ func (o *lifeOptions) checkFlags(f *flags.Set) error {
 	return nil
 }
 
-// life runs each server once. Unlike each, it keeps the rows of a run that fails or is interrupted.
-func (c *comparison) life(ctx context.Context, o lifeOptions) error {
+// runLife runs each server once. Unlike Each, it keeps the rows of a run that fails or is interrupted.
+func runLife(ctx context.Context, c *compare.Comparison, o lifeOptions) error {
 	o.MemoryBytes, o.Skipped = o.memoryMiB<<20, strings.FieldsFunc(o.skip, func(r rune) bool { return r == ',' })
 	if err := o.Check(); err != nil {
-		return err
+		return flags.Invalid(err)
 	}
-	servers, err := c.servers()
-	if err == nil && (!c.alone || !slices.Contains(o.Skipped, "etcd-opens")) {
+	servers, err := c.Servers()
+	if err == nil && (!c.Alone || !slices.Contains(o.Skipped, "etcd-opens")) {
 		o.Etcd, err = programs.Oracle()
 	}
 	if err != nil {
@@ -77,32 +77,32 @@ func (c *comparison) life(ctx context.Context, o lifeOptions) error {
 	if o.memoryMiB > 0 {
 		limit = fmt.Sprint(o.memoryMiB, " MiB for each member")
 	}
-	c.results = newResults(fmt.Sprintf("%d keys, 500 writes and 500 reads a second, %s", o.Keys, limit))
-	c.out.Linef("%s", c.results.Load)
+	c.Begin(fmt.Sprintf("%d keys, 500 writes and 500 reads a second, %s", o.Keys, limit))
+	c.Out.Linef("%s", c.Results.Load)
 	for i := 0; i < len(servers) && ctx.Err() == nil; i++ {
-		c.results.Runs = append(c.results.Runs, run{Server: servers[i].Name, Flags: servers[i].Flags})
+		c.Results.Runs = append(c.Results.Runs, compare.Run{Server: servers[i].Name, Flags: servers[i].Flags})
 		var saveErr error
-		runErr := o.Run(ctx, servers[i], c.out, func(row life.Row) {
-			c.results.Runs[i].Figures = append(c.results.Runs[i].Figures, lifeFigures(row)...)
-			saveErr = saved.Write(c.save, &c.results)
+		runErr := o.Run(ctx, servers[i], c.Out, func(row life.Row) {
+			c.Results.Runs[i].Figures = append(c.Results.Runs[i].Figures, lifeFigures(row)...)
+			saveErr = saved.Write(c.JSON, &c.Results)
 		})
 		if runErr = errors.Join(runErr, saveErr); runErr != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", servers[i].Name, runErr))
 		}
 	}
-	if runs := c.results.Runs; len(runs) == 2 && len(shared(runs[0], runs[1]).Figures) > 0 {
-		c.out.Linef("\nThe steps that both servers completed\n")
-		c.out.Table(ratios([]run{shared(runs[0], runs[1]), shared(runs[1], runs[0])}))
+	if runs := c.Results.Runs; len(runs) == 2 && len(shared(runs[0], runs[1]).Figures) > 0 {
+		c.Out.Linef("\nThe steps that both servers completed\n")
+		c.Out.Table(compare.Ratios([]compare.Run{shared(runs[0], runs[1]), shared(runs[1], runs[0])}))
 	}
-	return errors.Join(err, c.out.Err())
+	return errors.Join(err, c.Out.Err())
 }
 
 // lifeFigures returns the figures of a step, or none if it failed.
-func lifeFigures(r life.Row) []fleet.Figure {
+func lifeFigures(r life.Row) []compare.Figure {
 	if r.Err != nil {
 		return nil
 	}
-	return []fleet.Figure{
+	return []compare.Figure{
 		{Name: r.Step + ", s", Value: r.Time.Seconds()},
 		{Name: r.Step + ", CPU s", Value: r.CPU.Seconds()},
 		{Name: r.Step + ", MB read", Value: float64(r.ReadBytes) / 1e6},
@@ -114,9 +114,9 @@ func lifeFigures(r life.Row) []fleet.Figure {
 }
 
 // shared returns r without the figures that other lacks.
-func shared(r, other run) run {
-	r.Figures = slices.DeleteFunc(slices.Clone(r.Figures), func(f fleet.Figure) bool {
-		return !slices.ContainsFunc(other.Figures, func(g fleet.Figure) bool { return g.Name == f.Name })
+func shared(r, other compare.Run) compare.Run {
+	r.Figures = slices.DeleteFunc(slices.Clone(r.Figures), func(f compare.Figure) bool {
+		return !slices.ContainsFunc(other.Figures, func(g compare.Figure) bool { return g.Name == f.Name })
 	})
 	return r
 }

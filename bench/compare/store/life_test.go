@@ -19,9 +19,8 @@ func TestATinyStoreLivesThroughEveryStep(t *testing.T) {
 	need.Sluice(t)
 	t.Cleanup(programs.CleanUp)
 	var out strings.Builder
-	dir := t.TempDir()
-	h := host.Host{Stdout: &out, Stderr: io.Discard, Program: programs.Sluice, Etcd: programs.Etcd}
-	if err := Compare(t.Context(), h, []string{"store", "--life", "--keys=1000", "--dir=" + dir}); err != nil {
+	dir, h := t.TempDir(), host.Host{Stdout: &out, Stderr: io.Discard, Program: programs.Sluice}
+	if err := Run(t.Context(), h, []string{"--life", "--keys=1000", "--dir=" + dir}); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	const figures = `( +[\d.]+){10}$`

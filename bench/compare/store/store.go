@@ -29,22 +29,18 @@ func (s store) databaseBytes() int64 {
 	return (int64(s.keys)*int64(s.valueBytes+putOverhead) + int64(s.leases)*putOverhead) * 7 / 5
 }
 
-// run sends the loads to a member, one after the other.
-func run(ctx context.Context, address string, loads ...lean.Load) error {
+// run sends a load to a member.
+func run(ctx context.Context, address string, load lean.Load) error {
+	if load.Calls == 0 {
+		return nil
+	}
 	conn, err := lean.Dial(ctx, address, nil, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }() // all calls have returned
-	for _, load := range loads {
-		if load.Calls == 0 {
-			continue
-		}
-		if _, err := conn.Run(ctx, load); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err = conn.Run(ctx, load)
+	return err
 }
 
 func (s store) grants() lean.Load {

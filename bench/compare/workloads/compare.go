@@ -1,4 +1,25 @@
 // Package workloads runs every workload on Sluice and on etcd, and prints the ratios.
+//
+//	go run ./bench compare                               # every workload, in two hours
+//	go run ./bench compare --quick                       # in five minutes
+//	go run ./bench compare --headline                    # throughput at saturation with etcd's Go client
+//	go run ./bench compare --only connections --rtt 70ms # throughput between regions
+//	go run ./bench compare --alone --only put --cpuprofile FILE
+//
+// compare interference is the same as --only interference: puts and gets at 40 % of the server's peak rate, alone and
+// during a long operation. The target is a p99 ratio of 1.5.
+//
+// # Output
+//
+// The stock client is etcd's. The lean one costs a tenth of the CPU time, and shows what the server can do. 8x64 means
+// 64 requests on 8 connections. Disk bytes leave out the zeros that Sluice writes ahead of its log.
+//
+// --details adds the performance targets. One is PASS if the whole interval meets it, and UNSURE if only the median
+// does. There, ratios of CPU and allocations are etcd's value over Sluice's.
+//
+// The failover workload kills, stops, freezes or stalls the leader, reads back the last acknowledged writes, and checks
+// a lease for early expiry. The write gap is the longest time between two acknowledged writes, and includes up to
+// 135 ms of the clients' backoff.
 package workloads
 
 import (
@@ -13,13 +34,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
 	"sluice/bench/compare/workloads/workload"
 	"sluice/bench/process"
 	"sluice/bench/programs"
 	"sluice/bench/report/saved"
-	"sluice/bench/report/term"
 	"sluice/bench/stats"
 	"sluice/internal/sleep"
 )
@@ -31,17 +50,15 @@ const sessionNice = "/proc/self/autogroup"
 type comparison struct {
 	compareOptions
 	ours, theirs workload.Program
-	out          *term.Writer
-	progress     *term.Progress
 	results      Results
 	profiler     process.Profiler // of Sluice
 }
 
 // Run is the compare command.
 func Run(ctx context.Context, h host.Host, args []string) error {
-	o, err := parseCompare(h, "compare", args)
+	o, err := parseCompare(h, "", args)
 	if err != nil {
-		return flags.Invalid(err)
+		return err
 	}
 	return runCompare(ctx, o)
 }
@@ -50,24 +67,22 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 func Interference(ctx context.Context, h host.Host, args []string) error {
 	o, err := parseCompare(h, "interference", slices.Concat(args, []string{"-only", workload.LongWork}))
 	if err != nil {
-		return flags.Invalid(err)
+		return err
 	}
 	return runCompare(ctx, o)
 }
 
 func runCompare(ctx context.Context, o compareOptions) (err error) {
-	c := &comparison{
-		compareOptions: o, results: describe(o), out: term.NewWriter(o.Stdout), progress: term.NewProgress(o.Stderr),
-	}
-	defer c.progress.Clear()
-	if err := saved.CheckWritable(o.save, o.report); err != nil {
+	c := &comparison{compareOptions: o, results: describe(o)}
+	defer c.Progress.Clear()
+	if err := saved.CheckWritable(o.report); err != nil {
 		return err
 	}
 	before, err := load(o.against)
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp(o.dir, "sluice-compare-")
+	dir, err := os.MkdirTemp(o.Dir, "sluice-compare-")
 	if err != nil {
 		return fmt.Errorf("create a data directory: %w", err)
 	}
@@ -97,25 +112,25 @@ func runCompare(ctx context.Context, o compareOptions) (err error) {
 		}
 	}
 	if before != nil {
-		printAgainst(c.out, *before, c.results)
+		printAgainst(c.Out, *before, c.results)
 	}
 	if o.details {
-		c.results.printGateSummary(c.out)
+		c.results.printGateSummary(c.Out)
 	}
-	c.results.printRatios(c.out, "Sluice")
-	return errors.Join(c.out.Err(), c.results.drawing().Store(o.report), c.results.failures())
+	c.results.printRatios(c.Out, "Sluice")
+	return errors.Join(c.Out.Err(), c.results.drawing().Store(o.report), c.results.failures())
 }
 
 // findPrograms finds or builds the two servers.
 func (c *comparison) findPrograms(dir string) (err error) {
-	if !c.alone {
+	if !c.Alone {
 		tools, err := programs.Oracle()
 		if err != nil {
 			return err
 		}
-		c.theirs = workload.Program{Name: "etcd", Path: tools.Etcd, Flags: c.etcdFlags, Env: c.etcdEnv}
+		c.theirs = workload.Program{Name: "etcd", Path: tools.Etcd, Flags: c.EtcdFlags, Env: c.etcdEnv}
 	}
-	c.ours = workload.Program{Name: "sluice", Flags: c.sluiceFlags, Env: c.sluiceEnv}
+	c.ours = workload.Program{Name: "sluice", Flags: c.SluiceFlags, Env: c.sluiceEnv}
 	c.ours.Path, err = c.Program()
 	return err
 }
@@ -143,7 +158,7 @@ func describe(o compareOptions) Results {
 	return Results{
 		Format: saved.Format, Began: time.Now().UTC(), Quick: o.quick, Pairs: o.pairs, Settings: o.settings,
 		CPUs: goruntime.NumCPU(), Go: goruntime.Version(),
-		SluiceFlags: o.sluiceFlags, SluiceEnv: o.sluiceEnv, EtcdFlags: o.etcdFlags, EtcdEnv: o.etcdEnv,
+		SluiceFlags: o.SluiceFlags, SluiceEnv: o.sluiceEnv, EtcdFlags: o.EtcdFlags, EtcdEnv: o.etcdEnv,
 	}
 }
 
@@ -168,11 +183,11 @@ func (c *comparison) families(ctx context.Context, dir string) error {
 				return fmt.Errorf("%s: %w", nameOf(family.ID), err)
 			}
 		}
-		c.progress.Clear()
+		c.Progress.Clear()
 		if cells := c.results.Cells[first:]; len(cells) > 0 {
-			printWorkload(c.out, cells, c.details)
+			printWorkload(c.Out, cells, c.details)
 		}
-		if err := errors.Join(c.out.Err(), c.results.store(c.save)); err != nil {
+		if err := errors.Join(c.Out.Err(), c.results.store(c.JSON)); err != nil {
 			return err
 		}
 	}
@@ -185,7 +200,7 @@ const databaseBytesMax = 800 << 20
 // group starts both members and runs all cells of a group. What fails in a cell is kept with it; the members
 // then start anew.
 func (c *comparison) group(ctx context.Context, dir string, family workload.Family, g workload.Group) error {
-	c.progress.Showf("%s: start and fill", nameOf(family.ID))
+	c.Progress.Showf("%s: start and fill", nameOf(family.ID))
 	members := []*workload.Member{nil, nil}
 	for i, p := range []workload.Program{c.ours, c.theirs} {
 		if p.Path == "" {
@@ -250,7 +265,7 @@ func (c *comparison) cell(
 	ctx context.Context, cell workload.Cell, members []*workload.Member, r *CellResult, warm bool,
 ) error {
 	if cell.Prepare != nil {
-		c.progress.Showf("%s: prepare: %s", nameOf(r.Family), cell.Name)
+		c.Progress.Showf("%s: prepare: %s", nameOf(r.Family), cell.Name)
 		if err := cell.Prepare(ctx, members[len(members)-1]); err != nil {
 			return err
 		}
@@ -263,7 +278,7 @@ func (c *comparison) cell(
 		pairs = c.pairsAlone
 	}
 	if warm {
-		c.progress.Showf("%s: warm up: %s", nameOf(r.Family), cell.Name)
+		c.Progress.Showf("%s: warm up: %s", nameOf(r.Family), cell.Name)
 		for _, m := range members {
 			if _, err := cell.Run(ctx, m); err != nil {
 				return fmt.Errorf("%s: %w", m.Name, err)
@@ -272,7 +287,7 @@ func (c *comparison) cell(
 	}
 	for pair, order := range stats.Rounds(pairs, members...) {
 		for _, m := range order {
-			c.progress.Showf("%s: pair %d of %d, %s: %s", nameOf(r.Family), pair+1, pairs, m.Name, cell.Name)
+			c.Progress.Showf("%s: pair %d of %d, %s: %s", nameOf(r.Family), pair+1, pairs, m.Name, cell.Name)
 			if err := c.settle(ctx); err != nil {
 				return err
 			}

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 }
 
 func testHost(out io.Writer) host.Host {
-	return host.Host{Bench: "bench", Stdout: out, Stderr: io.Discard, Program: programs.Sluice, Etcd: programs.Etcd}
+	return host.Host{Bench: "bench", Stdout: out, Stderr: io.Discard, Program: programs.Sluice}
 }
 
 // The quick form runs against Sluice alone: each cell makes the calls that it was asked for, and says so in
@@ -177,7 +177,7 @@ func TestAgainst(t *testing.T) {
 		Results{Cells: []CellResult{cell("put", 25, 110), cell("new", 1, 1)}})
 	text := strings.Join(strings.Fields(out.String()), " ")
 	want := "put: put metric before now change ratio before ratio now " +
-		"CPU us/op 50.0 25.0 -50.0 % 2.00 [2.00, 2.00] 4.40 [4.40, 4.40]"
+		"CPU us/op 50.0 25.0 -50.0 % 2.00 (2.00-2.00) 4.40 (4.40-4.40)"
 	if !strings.HasSuffix(text, want) {
 		t.Errorf("printed %q, want at its end %q", text, want)
 	}
@@ -211,7 +211,7 @@ func TestCommandLine(t *testing.T) {
 	}
 	o, err := parseCompare(testHost(io.Discard), "compare",
 		[]string{"-etcd-flags", "--a=1  --b=2", "-etcd-env", "GOGC=300"})
-	if err != nil || len(o.etcdFlags) != 2 || o.etcdFlags[1] != "--b=2" || o.etcdEnv[0] != "GOGC=300" || o.pairs != 7 ||
+	if err != nil || len(o.EtcdFlags) != 2 || o.EtcdFlags[1] != "--b=2" || o.etcdEnv[0] != "GOGC=300" || o.pairs != 7 ||
 		o.settings.Trials != 20 {
 		t.Errorf("%+v, %v", o, err)
 	}

@@ -33,9 +33,9 @@ func TestGateRows(t *testing.T) {
 		got = append(got, strings.Join(strings.Fields(line), " "))
 	}
 	want := []string{
-		"CPU us/op, etcd/sluice 4.00 [4.00, 4.00]: gate at least 3.00 PASS, goal 8.00 FAIL",
-		"allocs/op, sluice 50.0 [50.0, 50.0]: gate at most 40.0 FAIL, goal 12.0 FAIL",
-		"CPU us/op, etcd/sluice 8.00 [8.00, 8.00]: gate at least 3.00 PASS, goal 8.00 PASS",
+		"CPU us/op, etcd/sluice 4.00 (4.00-4.00): gate at least 3.00 PASS, goal 8.00 FAIL",
+		"allocs/op, sluice 50.0 (50.0-50.0): gate at most 40.0 FAIL, goal 12.0 FAIL",
+		"CPU us/op, etcd/sluice 8.00 (8.00-8.00): gate at least 3.00 PASS, goal 8.00 PASS",
 	}
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("printed\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

@@ -55,7 +55,7 @@ func (row matrixRow) fields(server string, runs []workload.Sample, g workload.Ga
 	slower, verdict := CellResult{Sluice: runs}.judge(g)
 	return []string{
 		row.name + " " + server, median(runs, workload.Rate), median(runs, row.quiet), median(runs, row.beside),
-		interval(slower), median(runs, row.slower3), median(runs, workload.Failures), median(runs, workload.Wall),
+		term.Ratio(slower), median(runs, row.slower3), median(runs, workload.Failures), median(runs, workload.Wall),
 		median(runs, workload.Peak),
 	}, verdict
 }

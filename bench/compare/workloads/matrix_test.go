@@ -42,10 +42,10 @@ func TestMatrix(t *testing.T) {
 	}
 	want := []string{
 		"LIST",
-		"put sluice 1000 100 130 1.30 [1.20, 1.40] 1.00 3.00 500 80.0 PASS",
-		"put etcd 1000 100 600 6.00 [5.00, 7.00] 1.00 3.00 500 80.0 (FAIL)",
-		"get sluice 1000 200 360 1.80 [1.60, 2.00] 1.00 3.00 500 80.0 FAIL",
-		"get etcd 1000 200 200 1.00 [1.00, 1.00] 1.00 3.00 500 80.0 (PASS)",
+		"put sluice 1000 100 130 1.30 (1.20-1.40) 1.00 3.00 500 80.0 PASS",
+		"put etcd 1000 100 600 6.00 (5.00-7.00) 1.00 3.00 500 80.0 (FAIL)",
+		"get sluice 1000 200 360 1.80 (1.60-2.00) 1.00 3.00 500 80.0 FAIL",
+		"get etcd 1000 200 200 1.00 (1.00-1.00) 1.00 3.00 500 80.0 (PASS)",
 		"defrag", "failed: no space",
 	}
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {

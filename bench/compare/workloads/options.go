@@ -9,42 +9,33 @@ import (
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
+	"sluice/bench/compare"
 	"sluice/bench/compare/workloads/workload"
 )
 
-const compareUsage = `Usage: %[1]s compare [flags]
-       %[1]s interference [flags]    (the same as --only interference)
+const about = `Runs the same workloads against Sluice and etcd 3.7.4, and ends with a table of ratios. All ` +
+	`workloads take nearly two hours. etcd is built on first use, which needs Sluice's source and Go, unless ` +
+	`SLUICE_ETCD names a directory that contains etcd, etcdctl and etcdutl.
 
-Runs the same workloads against Sluice and etcd 3.7.4, and ends with a table of ratios. All workloads take nearly ` +
-	`two hours. etcd is built on first use, which needs Sluice's source and Go, unless SLUICE_ETCD names a directory ` +
-	`that contains etcd, etcdctl and etcdutl.
-
-In a checkout, 'go run ./bench compare fleet', 'store' and 'quota' compare the loads of large clusters.
-
-Workloads, with their aliases:%[2]s`
+Workloads, with their aliases:`
 
 type compareOptions struct {
-	host.Host
-	settings    workload.Settings
-	pairs       int
-	pairsAlone  int // of cells that take long
-	quick       bool
-	headline    bool
-	details     bool
-	alone       bool     // without etcd
-	only        []string // IDs of families; empty is all
-	match       string   // part of a cell's name
-	dir         string   // of the data
-	save        string   // file
-	against     string   // file
-	report      string   // file
-	generator   string   // file for this command's own CPU profile
-	profile     string   // file for Sluice's CPU profile
-	ahead       bool     // run at a high scheduling priority
-	sluiceFlags []string
-	sluiceEnv   []string
-	etcdFlags   []string
-	etcdEnv     []string
+	*compare.Comparison
+	settings   workload.Settings
+	pairs      int
+	pairsAlone int // of cells that take long
+	quick      bool
+	headline   bool
+	details    bool
+	only       []string // IDs of families; empty is all
+	match      string   // part of a cell's name
+	against    string   // file
+	report     string   // file
+	generator  string   // file for this command's own CPU profile
+	profile    string   // file for Sluice's CPU profile
+	ahead      bool     // run at a high scheduling priority
+	sluiceEnv  []string
+	etcdEnv    []string
 }
 
 func (o *compareOptions) register(f *flags.Set) {
@@ -58,10 +49,7 @@ func (o *compareOptions) register(f *flags.Set) {
 		"divide the numbers of keys, watchers and leases by this `factor` (default 1, or 5 with --quick)")
 	f.IntVar(&o.settings.Trials, "trials", 0, "`number` of failovers of each kind (default 20, or 3 with --quick)")
 	f.RTT(&o.settings.RTT)
-	f.BoolVar(&o.alone, "alone", false, "measure only Sluice")
 	f.StringVar(&o.match, "match", "", "run only the cases whose name contains this `text`")
-	f.StringVar(&o.dir, "dir", "", "create the temporary data directories in this `directory`")
-	f.StringVar(&o.save, "json", "", "save all samples to this `file`")
 	f.StringVar(&o.against, "against", "", "compare with the results that --json saved in this `file`")
 	f.StringVar(&o.report, "report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
 	f.StringVar(&o.generator, "generator-profile", "", "write the load generator's CPU profile to this `file`")
@@ -70,33 +58,33 @@ func (o *compareOptions) register(f *flags.Set) {
 	f.BoolVar(&o.ahead, "ahead", false, "raise the scheduling priority of this login session (needs privileges)")
 }
 
-func parseCompare(h host.Host, command string, args []string) (compareOptions, error) {
-	o := compareOptions{Host: h}
-	f := flags.New(h.Bench+" "+command, fmt.Sprintf(compareUsage, h.Bench, workloadHelp()))
+func parseCompare(h host.Host, name string, args []string) (compareOptions, error) {
+	c, f := compare.New(h, name, about+workloadHelp())
+	if name == "" {
+		f.Commands = h.Listed("compare ")
+	}
+	o := compareOptions{Comparison: c}
 	o.register(f)
 	only := f.String("only", "", "comma-separated `workloads` to run, such as put,get (default all)")
-	etcdFlags := f.String("etcd-flags", "", "space-separated `flags` for etcd")
 	etcdEnv := f.String("etcd-env", "", "space-separated `variables` for etcd, such as GOGC=300")
 	sluiceEnv := f.String("sluice-env", "", "space-separated `variables` for Sluice")
-	extra := f.Member()
-	if err := f.Read(args, h.Stdout); err != nil {
+	if err := c.Parse(f, args, "pairs", "control"); err != nil {
 		return o, err
 	}
-	o.sluiceFlags, o.sluiceEnv = extra(), strings.Fields(*sluiceEnv)
-	o.etcdFlags, o.etcdEnv = strings.Fields(*etcdFlags), strings.Fields(*etcdEnv)
+	o.sluiceEnv, o.etcdEnv = strings.Fields(*sluiceEnv), strings.Fields(*etcdEnv)
 	if o.profile != "" {
-		o.sluiceFlags = append(o.sluiceFlags, "--enable-pprof")
+		o.SluiceFlags = append(o.SluiceFlags, "--enable-pprof")
 	}
 	o.fillDefaults()
 	if min(o.pairs, o.settings.Divide, o.settings.Trials) < 1 || o.settings.Duration < 0 || o.settings.Ops < 0 {
-		return o, errors.New("--pairs, --divide, --trials, --duration and --ops must not be negative")
+		return o, flags.Invalid(errors.New("--pairs, --divide, --trials, --duration and --ops must not be negative"))
 	}
 	for name := range strings.FieldsFuncSeq(*only, func(r rune) bool { return r == ',' }) {
 		i := slices.IndexFunc(workloadNames(), func(w workloadName) bool {
 			return strings.EqualFold(name, w.name) || strings.EqualFold(name, w.id)
 		})
 		if i < 0 {
-			return o, fmt.Errorf("unknown workload %q; '%s --help' lists them", name, f.Name())
+			return o, flags.Invalid(fmt.Errorf("unknown workload %q; '%s --help' lists them", name, f.Name()))
 		}
 		o.only = append(o.only, workloadNames()[i].id)
 	}

@@ -67,7 +67,7 @@ func printGates(w *term.Writer, c CellResult) {
 			goal = fmt.Sprintf(", goal %s %s", number(g.Goal), c.goal(g))
 		}
 		w.Linef("  %s, %s %s: gate %s %s %s%s",
-			g.Metric, subject(g), interval(r), bound(g), number(g.Limit), verdict, goal)
+			g.Metric, subject(g), term.Ratio(r), bound(g), number(g.Limit), verdict, goal)
 	}
 }
 
@@ -176,9 +176,5 @@ func ratioText(c CellResult, m workload.Metric) string {
 	if !ok {
 		return "-"
 	}
-	return interval(r)
-}
-
-func interval(r stats.Ratio) string {
-	return fmt.Sprintf("%s [%s, %s]", number(r.Median), number(r.Low), number(r.High))
+	return term.Ratio(r)
 }

@@ -1,3 +1,4 @@
+// Package collector is an OTLP server for the traces of the members that a benchmark starts.
 package collector
 
 import (
@@ -5,6 +6,7 @@ import (
 	"context"
 	"iter"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,12 +17,14 @@ import (
 	"sluice/internal/sleep"
 )
 
-// collector is an OTLP collector that only counts, so that it leaves the machine to the members.
-type collector struct {
+// Collector either keeps the exports or only counts their spans, which leaves the machine to the members.
+type Collector struct {
 	server  *grpc.Server
 	address string
+	keeps   bool
 
 	mu     sync.Mutex // guards the fields below
+	kept   [][]byte
 	traces map[[16]byte]traceCount
 	latest time.Time     // when the last export arrived
 	delay  time.Duration // of each export
@@ -34,33 +38,56 @@ type traceCount struct {
 	incomplete     bool  // a member has marked its part as unfinished
 }
 
-func startCollector() (*collector, error) {
+// Counting starts a collector for Totals. The caller must stop it.
+func Counting() (*Collector, error) { return start(false) }
+
+// Keeping starts a collector for Exports. The caller must stop it.
+func Keeping() (*Collector, error) { return start(true) }
+
+func start(keeps bool) (*Collector, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	c := &collector{address: listener.Addr().String(), traces: map[[16]byte]traceCount{}}
+	c := &Collector{keeps: keeps, address: listener.Addr().String(), traces: map[[16]byte]traceCount{}}
 	c.server = grpc.NewServer(grpc.UnknownServiceHandler(c.export))
 	go func() { _ = c.server.Serve(listener) }() // until Stop
 	return c, nil
 }
 
-// flags make a member trace every request.
-func (c *collector) flags() []string {
-	return []string{
-		"--enable-distributed-tracing", "--distributed-tracing-address=" + c.address,
-		"--distributed-tracing-sampling-rate=1000000", "--trace-spans-per-second=10000000",
-	}
+// Stop ends the server.
+func (c *Collector) Stop() { c.server.Stop() }
+
+// Flags make a member export its traces to c.
+func (c *Collector) Flags() []string {
+	return []string{"--enable-distributed-tracing", "--distributed-tracing-address=" + c.address}
 }
 
-func (c *collector) export(_ any, stream grpc.ServerStream) error {
+// TraceAll returns the flags that make a member export every request to c, followed by others.
+func (c *Collector) TraceAll(others []string) []string {
+	all := []string{"--distributed-tracing-sampling-rate=1000000", "--trace-spans-per-second=10000000"}
+	return slices.Concat(c.Flags(), all, others)
+}
+
+// Exports returns the encoded ExportTraceServiceRequests so far.
+func (c *Collector) Exports() [][]byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.kept)
+}
+
+func (c *Collector) export(_ any, stream grpc.ServerStream) error {
 	var request emptypb.Empty
 	if err := stream.RecvMsg(&request); err != nil {
 		return err
 	}
+	export := request.ProtoReflect().GetUnknown()
 	c.mu.Lock()
+	if c.keeps {
+		c.kept, export = append(c.kept, export), nil
+	}
 	// The field numbers are those of OTLP's ExportTraceServiceRequest, ResourceSpans and ScopeSpans.
-	for resource := range fields(request.ProtoReflect().GetUnknown(), 1) {
+	for resource := range fields(export, 1) {
 		for scope := range fields(resource, 2) {
 			for span := range fields(scope, 2) {
 				c.count(span)
@@ -74,7 +101,7 @@ func (c *collector) export(_ any, stream grpc.ServerStream) error {
 	return stream.SendMsg(&emptypb.Empty{})
 }
 
-func (c *collector) count(span []byte) {
+func (c *Collector) count(span []byte) {
 	const traceField, nameField = 1, 5
 	var id [16]byte
 	copy(id[:], first(span, traceField))
@@ -118,16 +145,16 @@ func first(message []byte, number protowire.Number) []byte {
 	return nil
 }
 
-// reset forgets all traces, and sets the duration of the next exports.
-func (c *collector) reset(delay time.Duration) {
+// Reset forgets all traces, and sets the duration of the next exports.
+func (c *Collector) Reset(delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.traces)
 	c.delay = delay
 }
 
-// drain waits until the exports have stopped.
-func (c *collector) drain(ctx context.Context) error {
+// Drain waits until the exports have stopped.
+func (c *Collector) Drain(ctx context.Context) error {
 	for {
 		c.mu.Lock()
 		latest, quiet := c.latest, 400*time.Millisecond+c.delay
@@ -141,8 +168,8 @@ func (c *collector) drain(ctx context.Context) error {
 	}
 }
 
-// totals returns the number of traces with their root and every member's part, and the size of all that has arrived.
-func (c *collector) totals(members uint8) (whole, spans, bytes float64) {
+// Totals returns the number of traces with their root and every member's part, and the size of all that has arrived.
+func (c *Collector) Totals(members uint8) (whole, spans, bytes float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.traces {

@@ -18,7 +18,7 @@ func TestOnlyATraceWithEveryMembersPartIsWhole(t *testing.T) {
 		"etcdserverpb.KV/Range quorum heartbeat heartbeat":      1,
 		"etcdserverpb.KV/Range quorum heartbeat":                0,
 	} {
-		c := &collector{traces: map[[16]byte]traceCount{}}
+		c := &Collector{traces: map[[16]byte]traceCount{}}
 		for word := range strings.FieldsSeq(spans) {
 			name, unfinished := strings.CutSuffix(word, "!")
 			span := &tracepb.Span{TraceId: []byte("0123456789abcdef"), Name: name}
@@ -31,7 +31,7 @@ func TestOnlyATraceWithEveryMembersPartIsWhole(t *testing.T) {
 			}
 			c.count(data)
 		}
-		if whole, _, _ := c.totals(3); whole != want {
+		if whole, _, _ := c.Totals(3); whole != want {
 			t.Errorf("%s: %g whole traces", spans, whole)
 		}
 	}

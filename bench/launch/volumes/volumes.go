@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"sluice/bench/command/flags"
 	"sluice/bench/programs"
 )
 
@@ -36,7 +37,7 @@ type Model struct {
 func Mount(profile, parent string, count int) (*Model, error) {
 	limits, known := profiles[profile]
 	if !known {
-		return nil, fmt.Errorf("unknown --volume %q: choose from %s", profile, ProfileNames)
+		return nil, flags.Invalid(fmt.Errorf("unknown --volume %q: choose from %s", profile, ProfileNames))
 	}
 	if os.Geteuid() != 0 {
 		return nil, errors.New("modelled volumes need root, because they are file systems on loop devices")

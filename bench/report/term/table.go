@@ -82,27 +82,50 @@ func span(widths, chosen []int) int {
 // columns writes the chosen columns of t.
 func (w *Writer) columns(t Table, widths, chosen []int) {
 	for _, row := range append([][]string{t.Head}, t.Rows...) {
-		cells, height := make([][]string, len(chosen)), 1
+		w.row(t, row, widths, chosen)
+	}
+}
+
+// Stream writes the head of a table whose rows take long to measure, and returns a function that writes a row. The
+// columns have the given widths. Text is wrapped, and a wider number shifts the rest of its row.
+func (w *Writer) Stream(t Table, widths ...int) func(cells ...string) {
+	var all []int
+	for c := range widths {
+		all = append(all, c)
+	}
+	w.columns(t, widths, all)
+	return func(cells ...string) {
+		wide := slices.Clone(widths)
+		for c, cell := range cells {
+			if !t.left(c) {
+				wide[c] = max(wide[c], columns(cell))
+			}
+		}
+		w.row(t, cells, wide, all)
+	}
+}
+
+func (w *Writer) row(t Table, row []string, widths, chosen []int) {
+	cells, height := make([][]string, len(chosen)), 1
+	for i, c := range chosen {
+		if c < len(row) {
+			cells[i] = wrap(row[c], widths[c])
+			height = max(height, len(cells[i]))
+		}
+	}
+	for y := range height {
+		fields := make([]string, len(chosen))
 		for i, c := range chosen {
-			if c < len(row) {
-				cells[i] = wrap(row[c], widths[c])
-				height = max(height, len(cells[i]))
+			text := ""
+			if y < len(cells[i]) {
+				text = cells[i][y]
+			}
+			padding := strings.Repeat(" ", widths[c]-columns(text))
+			fields[i] = padding + text
+			if t.left(c) {
+				fields[i] = text + padding
 			}
 		}
-		for y := range height {
-			fields := make([]string, len(chosen))
-			for i, c := range chosen {
-				text := ""
-				if y < len(cells[i]) {
-					text = cells[i][y]
-				}
-				padding := strings.Repeat(" ", widths[c]-columns(text))
-				fields[i] = padding + text
-				if t.left(c) {
-					fields[i] = text + padding
-				}
-			}
-			w.line(strings.Join(fields, gap))
-		}
+		w.line(strings.Join(fields, gap))
 	}
 }

@@ -89,3 +89,14 @@ func TestProgressOffATerminalIsPlainAndRare(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestStreamWrapsTextButNoNumber(t *testing.T) {
+	var out strings.Builder
+	printRow := NewWriter(&out).Stream(Table{Head: []string{"step", "time, s"}, Keys: 1}, 6, 5)
+	printRow("fill", "1.5")
+	printRow("join FAILED", "1234.56")
+	want := "step    time,\n            s\nfill      1.5\njoin    1234.56\nFAILED\n"
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", &out, want)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"sluice/bench/stats"
 	"sluice/internal/text"
 )
 
@@ -156,4 +157,22 @@ func Change(was, is float64) string {
 		return "-"
 	}
 	return fmt.Sprintf("%+.1f %%", percent)
+}
+
+// Ratio formats a ratio with its 95 % confidence interval, unless that is NaN. Larger ones have fewer decimals.
+func Ratio(r stats.Ratio) string {
+	if math.IsNaN(r.Median) {
+		return "-"
+	}
+	digits := 2
+	switch {
+	case r.Median < 0.1:
+		digits = 3
+	case r.Median >= 10:
+		digits = 1
+	}
+	if math.IsNaN(r.Low) {
+		return fmt.Sprintf("%.*f", digits, r.Median)
+	}
+	return fmt.Sprintf("%.*f (%.*f-%.*f)", digits, r.Median, digits, r.Low, digits, r.High)
 }

@@ -1,6 +1,24 @@
 // Package life takes a large store through restarts, upkeep, a learner's join, backups and a restore, under load and
-// under a memory limit. It is "compare store --life"; go doc ./bench has the method. The sluice program does not link
-// it.
+// under a memory limit.
+//
+//	go run ./bench compare store --life --keys 3000000 --memory-mib 4096 --logs DIR
+//
+// This takes one member with 20 GB through a crash, an orderly restart, a compaction, a defragmentation, a learner's
+// join, a backup and a restore. Sluice's restored member then runs a scrub and uploads an archive's base, and etcd
+// opens its data directory. The run needs disk space for two copies, and deletes them.
+//
+// The keys are written directly into the database with bbolt, because the API is too slow. They have Kubernetes' mix of
+// sizes, random bytes and no leases. The file looks aged: the orders of keys, revisions and pages all differ, pages are
+// partly filled, a tenth is free, and one key in 20 has an old revision.
+//
+// During each step, 500 writes and 500 linearizable reads are due every second. Latency counts from the due time, and
+// a call fails after 5 s. Writes leave out secrets and config maps. The member, the learner and the restore each have a
+// cgroup. Only the process that is killed for the crash and etcd's final check have no limit. Measured starts are cold,
+// and last until the first linearizable read. A scrub is paced, so only its first --scrub-time is observed.
+//
+// After each step, without load, HashKV at the revision of the fill must equal a hash computed from the generated
+// records. That reads the whole file, so the next step starts with a full page cache. --skip hashes checks only the
+// last one. After a step that fails or exceeds --step-timeout, the run continues if the member can serve again.
 package life
 
 import (
@@ -14,7 +32,6 @@ import (
 	"strings"
 	"time"
 
-	"sluice/bench/compare/store/scale"
 	"sluice/bench/launch"
 	"sluice/bench/launch/machine"
 	"sluice/bench/process"
@@ -72,11 +89,12 @@ func (c Config) Check() error {
 // trial takes one server through the steps.
 type trial struct {
 	Config
-	server launch.Server
-	out    *term.Writer
-	report func(Row)
-	data   dataset
-	hash   uint32 // what every member must report
+	server   launch.Server
+	out      *term.Writer
+	printRow func(cells ...string)
+	report   func(Row)
+	data     dataset
+	hash     uint32 // what every member must report
 
 	cluster *launch.Cluster
 	member  *process.Daemon
@@ -95,7 +113,7 @@ func (c Config) Run(ctx context.Context, server launch.Server, out *term.Writer,
 		return err
 	}
 	// Two copies, what the load adds to each, and the logs.
-	if err := scale.CheckDisk(cmp.Or(c.Dir, os.TempDir()), t.data.fileBytes()*9/4+1<<30); err != nil {
+	if err := CheckDisk(cmp.Or(c.Dir, os.TempDir()), t.data.fileBytes()*9/4+1<<30); err != nil {
 		return err
 	}
 	for _, g := range []*machine.Cgroup{&t.first, &t.joined, &t.restored} {
@@ -122,7 +140,7 @@ func (c Config) Run(ctx context.Context, server launch.Server, out *term.Writer,
 	if err := t.fill(ctx); err != nil {
 		return fmt.Errorf("fill: %w", err)
 	}
-	printHead(out)
+	t.printRow = startTable(out)
 	return t.runSteps(ctx)
 }
 
@@ -130,7 +148,7 @@ func (t *trial) isSluice() bool { return t.server.Name != "etcd" }
 
 func (t *trial) skips(name string) bool { return slices.Contains(t.Skipped, name) }
 
-func (t *trial) notef(format string, args ...any) { t.out.Linef("       "+format, args...) }
+func (t *trial) notef(format string, args ...any) { t.out.Linef("        "+format, args...) }
 
 func (t *trial) openLog(role string) (*os.File, error) {
 	dir := cmp.Or(t.Logs, t.cluster.Dir)
@@ -149,7 +167,7 @@ func (t *trial) fill(ctx context.Context) error {
 		if err := t.start(ctx, "", nil); err != nil {
 			return err
 		}
-		if err := scale.PadLog(ctx, t.member); err != nil {
+		if err := PadLog(ctx, t.member); err != nil {
 			return err
 		}
 		return t.stop(ctx)

@@ -55,7 +55,7 @@ func (t *trial) measure(ctx context.Context, m measurement) error {
 	if r.FileBytesBefore == 0 { // a restore
 		r.FileBytesBefore = r.FileBytes
 	}
-	r.print(t.out, t.server.Name)
+	t.printRow(r.cells(t.server.Name)...)
 	t.report(r)
 	firstErr := cmp.Or(l.writes.FirstErr, l.reads.FirstErr)
 	if firstErr != nil && m.name != "crash" && m.name != "stop" && m.name != "restart" && m.name != "restore" {

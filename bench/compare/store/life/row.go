@@ -7,8 +7,6 @@ import (
 	"sluice/bench/report/term"
 )
 
-const rowFormat = "%-6s %-10s %7s %7s %6s %6s %5s %6s %6s %8s %8s %5s"
-
 // Row is the result of one step.
 type Row struct {
 	Step string
@@ -20,20 +18,23 @@ type Row struct {
 	Err                        error // nil if the step completed
 }
 
-func printHead(out *term.Writer) {
-	out.Linef(rowFormat, "", "", "time,", "CPU,", "read,", "read /", "anon.,", "file,",
-		"failed", "write", "write", "OOM")
-	out.Linef(rowFormat, "server", "step", "s", "s", "MB", "file", "MiB", "MB", "calls", "p99, ms", "max, ms", "kills")
+func startTable(out *term.Writer) func(cells ...string) {
+	return out.Stream(term.Table{Keys: 2, Head: []string{
+		"server", "step", "time, s", "CPU, s", "read, MB", "read / file", "anon., MiB", "file, MB", "failed calls",
+		"write p99, ms", "write max, ms", "OOM kills",
+	}}, 6, 10, 6, 6, 6, 6, 6, 6, 6, 7, 7, 5)
 }
 
-func (r Row) print(out *term.Writer, server string) {
+func (r Row) cells(server string) []string {
 	fixed := func(digits int, v float64) string { return fmt.Sprintf("%.*f", digits, v) }
-	failure := ""
+	step := r.Step
 	if r.Err != nil {
-		failure = " FAILED"
+		step += " FAILED"
 	}
-	out.Linef(rowFormat+"%s", server, r.Step, fixed(2, r.Time.Seconds()), fixed(2, r.CPU.Seconds()),
+	return []string{
+		server, step, fixed(2, r.Time.Seconds()), fixed(2, r.CPU.Seconds()),
 		fixed(0, float64(r.ReadBytes)/1e6), fixed(2, float64(r.ReadBytes)/float64(max(r.FileBytesBefore, 1))),
-		fmt.Sprint(r.AnonymousBytesMax>>20), fixed(0, float64(r.FileBytes)/1e6), fmt.Sprint(r.FailedCalls),
-		fixed(1, r.WriteP99.Seconds()*1000), fixed(1, r.WriteMax.Seconds()*1000), fmt.Sprint(r.MemoryKills), failure)
+		fmt.Sprint(r.AnonymousBytesMax >> 20), fixed(0, float64(r.FileBytes)/1e6), fmt.Sprint(r.FailedCalls),
+		fixed(1, r.WriteP99.Seconds()*1000), fixed(1, r.WriteMax.Seconds()*1000), fmt.Sprint(r.MemoryKills),
+	}
 }

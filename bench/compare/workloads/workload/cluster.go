@@ -21,25 +21,19 @@ const settleTime = 6 * time.Second
 
 // beginCluster starts the members of a new cluster and fills it. Its leader is called until aim says otherwise.
 func (m *Member) beginCluster(ctx context.Context) error {
-	c, err := launch.New(launch.Config{
+	c, err := launch.Start(ctx, launch.Config{
 		Program: m.program.Path, Count: m.size, Flags: m.program.Flags, Env: m.program.Env,
 		Parent: m.dir, Prefix: "cluster-", RTT: m.rtt,
+	}, func(c *launch.Cluster) error {
+		if !m.secure {
+			return nil
+		}
+		return process.RequireCertificates(c.Cluster, filepath.Join(c.Dir, "certificates"))
 	})
 	if err != nil {
 		return err
 	}
-	m.cluster = c.Cluster
-	if m.secure {
-		if err := process.RequireCertificates(m.cluster, filepath.Join(c.Dir, "certificates")); err != nil {
-			return err
-		}
-	}
-	if err := m.cluster.Start(ctx); err != nil {
-		return err
-	}
-	if err := m.aim(ctx, true); err != nil {
-		return err
-	}
+	m.cluster, m.daemon = c.Cluster, c.FirstLeader
 	return m.filled(ctx)
 }
 
