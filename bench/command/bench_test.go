@@ -219,7 +219,7 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestEveryCommandHasHelp(t *testing.T) {
 	t.Parallel()
-	for _, command := range []string{"local", "bench", "bench sweep", "./bench compare", "./bench diagnoses"} {
+	for _, command := range []string{"local", "bench", "bench sweep", "./bench compare", "./bench compare store"} {
 		wantAll(t, start(t, nil, strings.Fields(command+" --help")...).finish(0),
 			"Usage: "+strings.Replace("sluice "+command, "sluice ./", "", 1), "--sluice-flags")
 	}

@@ -2,7 +2,7 @@
 // load lasts one second.
 //
 // Every run starts three members on loopback. A round runs a load once with the defaults and once with each size, and
-// the results are ratios within a round. The last column counts the runs after which the advice named a mailbox.
+// the results are ratios within a round. The column "named" counts the runs after which the advice named a mailbox.
 //
 //	go run ./bench mailboxes
 //	go run ./bench mailboxes --only watchers --set mailbox-watch=1,mailbox-watch=16 --rounds 9
@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"sluice/bench/command/flags"
@@ -104,13 +105,13 @@ func report(out *term.Writer, s flags.Scenario[load], results map[string][]resul
 		{" MiB", func(r result) float64 { return r.peakMiB }},
 	}
 	t := term.Table{Keys: 1, Head: []string{
-		"size", "writes", "write p99", "delivered", "event p99", "peak memory", "failed", "named",
+		"size", "failed", "named", "writes", "write p99", "delivered", "event p99", "peak memory",
 	}}
 	for _, size := range append([]string{defaults}, s.Load.sizes...) {
 		if len(results[size]) == 0 {
 			continue
 		}
-		cells := []string{size}
+		cells := []string{strings.TrimPrefix(size, "mailbox-")}
 		for _, m := range measures {
 			usual := stats.Column(results[defaults], m.of)
 			cell := fmt.Sprintf("%.0f%s", stats.Median(usual), m.unit)
@@ -128,7 +129,7 @@ func report(out *term.Writer, s flags.Scenario[load], results map[string][]resul
 				named++
 			}
 		}
-		t.Rows = append(t.Rows, append(cells, fmt.Sprint(failed), fmt.Sprint(named)))
+		t.Rows = append(t.Rows, slices.Insert(cells, 1, fmt.Sprint(failed), fmt.Sprint(named)))
 	}
 	out.Linef("\n%s: %s", s.Name, s.About)
 	out.Table(t)

@@ -21,7 +21,7 @@ func TestInterruptedLoadPrintsTheSizesThatHaveRun(t *testing.T) {
 	})
 	got := strings.Join(strings.Fields(out.String()), " ")
 	if !errors.Is(err, context.Canceled) || !strings.HasPrefix(got, "puts: a load; unfinished, in round 1 of 3 ") ||
-		!strings.HasSuffix(got, "defaults 100/s - - - - 0 0 a=1 0.50 (0.50-0.50) - - - - 0 0") {
+		!strings.HasSuffix(got, "defaults 0 0 100/s - - - - a=1 0 0 0.50 (0.50-0.50) - - - -") {
 		t.Errorf("error %v, output:\n%s", err, &out)
 	}
 }
