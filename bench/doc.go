@@ -13,7 +13,7 @@
 //
 // Each has --help, and its method is in the comment of its package, such as go doc ./bench/compare/stalls.
 //
-//   - compare and compare interference: compare/workloads.
+//   - compare: compare/workloads.
 //   - compare faults, fleet, idle, latency, lifecycle, shapes, stalls, store and tracing: compare/NAME.
 //   - compare store --life: compare/store/life.
 //   - compare controlplane and compare lists: compare/controlplane.

@@ -33,7 +33,6 @@ var commands = []host.Command{
 	{Name: "compare faults", Summary: "measure what each fault costs", Run: faults.Run},
 	{Name: "compare fleet", Summary: "run the load of a Kubernetes cluster", Run: fleet.Run},
 	{Name: "compare idle", Summary: "measure three idle members", Run: idle.Run},
-	{Name: "compare interference", Summary: "measure short requests during long operations", Run: workloads.Interference},
 	{Name: "compare latency", Summary: "measure put latency at fixed rates", Run: latency.Run},
 	{Name: "compare lifecycle", Summary: "found a cluster and replace a member", Run: lifecycle.Run},
 	{Name: "compare lists", Summary: "measure consistent lists through kube-apiserver", Run: controlplane.Lists},

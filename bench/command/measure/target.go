@@ -13,6 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/bench/report/term"
 	"sluice/server/cli/tune"
+	"sluice/server/diagnosis/advice"
 )
 
 // exitGrace is how long after a failed request a member's exit is still reported as its cause.
@@ -40,9 +41,9 @@ type Run struct {
 	Failed     int              `json:",omitempty"` // operations of a timed run
 	EndedEarly bool             `json:",omitempty"` // a timed run, to stay within the database quota
 
-	Writes *Speed        `json:",omitempty"` // in the watch workload, where the figures above are of the events
-	Advice *tune.Advice  `json:",omitempty"`
-	Fleet  *fleet.Result `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
+	Writes *Speed         `json:",omitempty"` // in the watch workload, where the figures above are of the events
+	Advice *advice.Advice `json:",omitempty"`
+	Fleet  *fleet.Result  `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
 }
 
 // Speed is a throughput in operations per second, and latencies in microseconds.

@@ -1,25 +1,18 @@
 // Package workloads runs every workload on Sluice and on etcd, and prints the ratios.
 //
-//	go run ./bench compare                               # every workload, in two hours
+//	go run ./bench compare                               # every workload, in over an hour
 //	go run ./bench compare --quick                       # in five minutes
 //	go run ./bench compare --headline                    # throughput at saturation with etcd's Go client
 //	go run ./bench compare --only connections --rtt 70ms # throughput between regions
 //	go run ./bench compare --alone --only put --cpuprofile FILE
-//
-// compare interference is the same as --only interference: puts and gets at 40 % of the server's peak rate, alone and
-// during a long operation. The target is a p99 ratio of 1.5.
 //
 // # Output
 //
 // The stock client is etcd's. The lean one costs a tenth of the CPU time, and shows what the server can do. 8x64 means
 // 64 requests on 8 connections. Disk bytes leave out the zeros that Sluice writes ahead of its log.
 //
-// --details adds the performance targets. One is PASS if the whole interval meets it, and UNSURE if only the median
-// does. There, ratios of CPU and allocations are etcd's value over Sluice's.
-//
-// The failover workload kills, stops, freezes or stalls the leader, reads back the last acknowledged writes, and checks
-// a lease for early expiry. The write gap is the longest time between two acknowledged writes, and includes up to
-// 135 ms of the clients' backoff.
+// --details shows every metric. There, ratios of CPU and allocations are etcd's value over Sluice's. A failed call
+// fails its case, which is shown with the error.
 package workloads
 
 import (
@@ -28,7 +21,6 @@ import (
 	"fmt"
 	"os"
 	goruntime "runtime"
-	"runtime/pprof"
 	"slices"
 	"time"
 
@@ -43,9 +35,6 @@ import (
 	"sluice/internal/sleep"
 )
 
-// sessionNice holds the nice value of the whole login session, including the members.
-const sessionNice = "/proc/self/autogroup"
-
 // comparison is a run of the compare command.
 type comparison struct {
 	compareOptions
@@ -56,16 +45,7 @@ type comparison struct {
 
 // Run is the compare command.
 func Run(ctx context.Context, h host.Host, args []string) error {
-	o, err := parseCompare(h, "", args)
-	if err != nil {
-		return err
-	}
-	return runCompare(ctx, o)
-}
-
-// Interference is the compare command for the interference workload only.
-func Interference(ctx context.Context, h host.Host, args []string) error {
-	o, err := parseCompare(h, "interference", slices.Concat(args, []string{"-only", workload.LongWork}))
+	o, err := parseCompare(h, args)
 	if err != nil {
 		return err
 	}
@@ -90,17 +70,7 @@ func runCompare(ctx context.Context, o compareOptions) (err error) {
 	if err := c.findPrograms(dir); err != nil {
 		return err
 	}
-	if o.ahead {
-		if err := os.WriteFile(sessionNice, []byte("-19"), 0); err != nil {
-			return fmt.Errorf("raise the scheduling priority: %w", err)
-		}
-		defer func() { _ = os.WriteFile(sessionNice, []byte("0"), 0) }() // lowering it is always allowed
-	}
-	stop, err := profileSelf(o.generator)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(c.families(ctx, dir), stop()); err != nil {
+	if err := c.families(ctx, dir); err != nil {
 		return err
 	}
 	if len(c.results.Cells) == 0 {
@@ -114,10 +84,7 @@ func runCompare(ctx context.Context, o compareOptions) (err error) {
 	if before != nil {
 		printAgainst(c.Out, *before, c.results)
 	}
-	if o.details {
-		c.results.printGateSummary(c.Out)
-	}
-	c.results.printRatios(c.Out, "Sluice")
+	c.results.printRatios(c.Out)
 	return errors.Join(c.Out.Err(), c.results.drawing().Store(o.report), c.results.failures())
 }
 
@@ -133,24 +100,6 @@ func (c *comparison) findPrograms(dir string) (err error) {
 	c.ours = workload.Program{Name: "sluice", Flags: c.SluiceFlags, Env: c.sluiceEnv}
 	c.ours.Path, err = c.Program()
 	return err
-}
-
-// profileSelf begins a CPU profile of this process, none for an empty file name. The returned function ends it.
-func profileSelf(file string) (stop func() error, err error) {
-	if file == "" {
-		return func() error { return nil }, nil
-	}
-	f, err := os.Create(file)
-	if err != nil {
-		return nil, fmt.Errorf("profile the generator: %w", err)
-	}
-	if err := pprof.StartCPUProfile(f); err != nil {
-		return nil, errors.Join(fmt.Errorf("profile the generator: %w", err), f.Close())
-	}
-	return func() error {
-		pprof.StopCPUProfile()
-		return f.Close()
-	}, nil
 }
 
 // describe is the head of the results.
@@ -212,7 +161,7 @@ func (c *comparison) group(ctx context.Context, dir string, family workload.Fami
 		if errors.Is(err, process.ErrCannotDelay) {
 			for _, cell := range g.Cells {
 				c.results.Cells = append(c.results.Cells, CellResult{
-					Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Gates: cell.Gates,
+					Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Main: cell.Main,
 					Skipped: err.Error(),
 				})
 			}
@@ -234,11 +183,10 @@ func (c *comparison) group(ctx context.Context, dir string, family workload.Fami
 			}
 		}
 		r := CellResult{
-			Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Gates: cell.Gates, Event: cell.Event,
+			Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Main: cell.Main,
 		}
-		warms := !cell.Alone && !cell.Event
-		err := c.cell(ctx, cell, members, &r, !warm && warms)
-		warm = warm || warms
+		err := c.cell(ctx, cell, members, &r, !warm && !cell.Alone)
+		warm = warm || !cell.Alone
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -271,10 +219,7 @@ func (c *comparison) cell(
 		}
 	}
 	pairs := c.pairs
-	switch {
-	case cell.Event:
-		pairs = c.settings.Trials
-	case cell.Alone:
+	if cell.Alone {
 		pairs = c.pairsAlone
 	}
 	if warm {
@@ -309,7 +254,7 @@ func (c *comparison) cell(
 func (c *comparison) run(
 	ctx context.Context, cell workload.Cell, m *workload.Member, ours bool,
 ) (workload.Sample, error) {
-	if c.profile == "" || !ours || cell.Alone || cell.Event {
+	if c.profile == "" || !ours || cell.Alone {
 		return cell.Run(ctx, m)
 	}
 	end := m.Profile(ctx, &c.profiler)

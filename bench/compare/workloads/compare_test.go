@@ -36,7 +36,7 @@ func TestCompareAlone(t *testing.T) {
 	external.Need(t)
 	const ops = 300
 	file := filepath.Join(t.TempDir(), "results.json")
-	o, err := parseCompare(testHost(io.Discard), "compare", []string{
+	o, err := parseCompare(testHost(io.Discard), []string{
 		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "300", "-duration", "1m", "-only", "w1,W4,get,W9",
 		"-json", file, "-dir", t.TempDir(), "-mailbox-apply", "7", "-details",
 	})
@@ -98,73 +98,6 @@ func samples(m workload.Metric, v ...float64) []workload.Sample {
 	return all
 }
 
-// A gate is met only if the whole interval is on its right side.
-func TestVerdicts(t *testing.T) {
-	for _, c := range []struct {
-		name   string
-		gate   workload.Gate
-		sluice []float64
-		etcd   []float64
-		want   string
-	}{
-		{
-			"cost is etcd's over ours", workload.Gate{Metric: workload.CPU, Limit: 3},
-			[]float64{10, 11, 10}, []float64{40, 40, 42}, met,
-		},
-		{
-			"at the limit", workload.Gate{Metric: workload.CPU, Limit: 4},
-			[]float64{10, 10}, []float64{40, 40}, met,
-		},
-		{
-			"below the limit", workload.Gate{Metric: workload.CPU, Limit: 5},
-			[]float64{10, 10}, []float64{40, 40}, missed,
-		},
-		{
-			"one pair of three disagrees", workload.Gate{Metric: workload.CPU, Limit: 3},
-			[]float64{10, 10, 10}, []float64{40, 40, 20}, unsure,
-		},
-		{
-			"latency is ours over etcd's", workload.Gate{Metric: workload.P99, Limit: 0.5},
-			[]float64{1, 1}, []float64{4, 5}, met,
-		},
-		{
-			"slower than allowed", workload.Gate{Metric: workload.P99, Limit: 0.5},
-			[]float64{4, 4}, []float64{4, 5}, missed,
-		},
-		{
-			"rate is ours over etcd's", workload.Gate{Metric: workload.Rate, Limit: 2},
-			[]float64{9, 9}, []float64{4, 4}, met,
-		},
-		{
-			"absolute", workload.Gate{Metric: workload.Allocs, Limit: 40, Absolute: true},
-			[]float64{39, 40}, nil, met,
-		},
-		{
-			"above the absolute", workload.Gate{Metric: workload.Allocs, Limit: 40, Absolute: true},
-			[]float64{41, 41}, []float64{900, 900}, missed,
-		},
-		{
-			"no run is above what the worst may be", workload.Gate{
-				Metric: workload.Early, Limit: 0, Absolute: true, Worst: true,
-			},
-			[]float64{0, 0, 0}, []float64{1, 0, 0}, met,
-		},
-		{
-			"the worst run counts", workload.Gate{Metric: workload.Early, Limit: 0, Absolute: true, Worst: true},
-			[]float64{0, 0, 1, 0, 0}, nil, missed,
-		},
-		{
-			"etcd did not run", workload.Gate{Metric: workload.CPU, Limit: 3},
-			[]float64{10}, nil, unmeasured,
-		},
-	} {
-		r := CellResult{Sluice: samples(c.gate.Metric, c.sluice...), Etcd: samples(c.gate.Metric, c.etcd...)}
-		if _, got := r.judge(c.gate); got != c.want {
-			t.Errorf("%s: %s, want %s", c.name, got, c.want)
-		}
-	}
-}
-
 // Two saved results are compared cell by cell; what only one of them has is left out.
 func TestAgainst(t *testing.T) {
 	cell := func(name string, ours, theirs float64) CellResult {
@@ -203,20 +136,19 @@ func TestOutcomeNamesFailures(t *testing.T) {
 
 func TestCommandLine(t *testing.T) {
 	for _, args := range [][]string{
-		{"-only", "W99"}, {"-pairs", "-1"}, {"-trials", "-1"}, {"extra"},
+		{"-only", "W99"}, {"-pairs", "-1"}, {"extra"},
 	} {
-		if _, err := parseCompare(testHost(io.Discard), "compare", args); err == nil {
+		if _, err := parseCompare(testHost(io.Discard), args); err == nil {
 			t.Errorf("%q was accepted", args)
 		}
 	}
-	o, err := parseCompare(testHost(io.Discard), "compare",
+	o, err := parseCompare(testHost(io.Discard),
 		[]string{"-etcd-flags", "--a=1  --b=2", "-etcd-env", "GOGC=300"})
-	if err != nil || len(o.EtcdFlags) != 2 || o.EtcdFlags[1] != "--b=2" || o.etcdEnv[0] != "GOGC=300" || o.pairs != 7 ||
-		o.settings.Trials != 20 {
+	if err != nil || len(o.EtcdFlags) != 2 || o.EtcdFlags[1] != "--b=2" || o.etcdEnv[0] != "GOGC=300" || o.pairs != 7 {
 		t.Errorf("%+v, %v", o, err)
 	}
-	o, err = parseCompare(testHost(io.Discard), "compare", []string{"-quick"})
-	if err != nil || o.pairs != 2 || o.settings.Trials != 3 {
+	o, err = parseCompare(testHost(io.Discard), []string{"-quick"})
+	if err != nil || o.pairs != 2 {
 		t.Errorf("quick: %+v, %v", o, err)
 	}
 }

@@ -2,8 +2,6 @@ package workloads
 
 import (
 	"fmt"
-
-	"sluice/bench/compare/workloads/workload"
 )
 
 // workloadName gives a family its name in output and in --only. The ID is an alias, and identifies it in saved files.
@@ -23,14 +21,12 @@ func workloadNames() []workloadName {
 		{"W10", "leases", "lease renewal and expiry, and locks"},
 		{"W11", "compaction", "puts during a compaction or a large delete"},
 		{"W12", "restart", "time to restart"},
-		{"W13", "failover", "three members lose their leader, or a member joins"},
 		{"W14", "cluster", "puts and gets on three members, with costs summed"},
 		{"W15", "tls", "requests over TLS and mutual TLS"},
 		{"W16", "memory", "memory of keys, connections and watchers"},
 		{"W17", "kubernetes-mix", "kube-apiserver's requests on three members, with mutual TLS on both ports"},
 		{"W18", "connections", "small and large puts on 1, 2 and 64 connections to a follower; try --rtt"},
 		{"FSYNC", "slow-disk", "puts with every fsync delayed (needs strace)"},
-		{workload.LongWork, "interference", "puts and gets during long operations"},
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 const about = `Runs the same workloads against Sluice and etcd 3.7.4, and ends with a table of ratios. All ` +
-	`workloads take nearly two hours. etcd is built on first use, which needs Sluice's source and Go, unless ` +
+	`workloads take over an hour. etcd is built on first use, which needs Sluice's source and Go, unless ` +
 	`SLUICE_ETCD names a directory that contains etcd, etcdctl and etcdutl.
 
 Workloads, with their aliases:`
@@ -31,9 +31,7 @@ type compareOptions struct {
 	match      string   // part of a cell's name
 	against    string   // file
 	report     string   // file
-	generator  string   // file for this command's own CPU profile
 	profile    string   // file for Sluice's CPU profile
-	ahead      bool     // run at a high scheduling priority
 	sluiceEnv  []string
 	etcdEnv    []string
 }
@@ -41,28 +39,23 @@ type compareOptions struct {
 func (o *compareOptions) register(f *flags.Set) {
 	f.BoolVar(&o.quick, "quick", false, "short runs, two pairs and a fifth of the keys: about five minutes")
 	f.BoolVar(&o.headline, "headline", false, "run six cases of equal work with the standard client: about eight minutes")
-	f.BoolVar(&o.details, "details", false, "show every metric of every case, and the gates (performance targets)")
+	f.BoolVar(&o.details, "details", false, "show every metric of every case")
 	f.IntVar(&o.pairs, "pairs", 0, "`number` of pairs of runs for each case (default 7, or 2 with --quick)")
 	f.DurationVar(&o.settings.Duration, "duration", 0, "length of a run (default 3s, or 500ms with --quick)")
 	f.IntVar(&o.settings.Ops, "ops", 0, "maximum `number` of requests in a run (default unlimited)")
 	f.IntVar(&o.settings.Divide, "divide", 0,
 		"divide the numbers of keys, watchers and leases by this `factor` (default 1, or 5 with --quick)")
-	f.IntVar(&o.settings.Trials, "trials", 0, "`number` of failovers of each kind (default 20, or 3 with --quick)")
 	f.RTT(&o.settings.RTT)
 	f.StringVar(&o.match, "match", "", "run only the cases whose name contains this `text`")
 	f.StringVar(&o.against, "against", "", "compare with the results that --json saved in this `file`")
 	f.StringVar(&o.report, "report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
-	f.StringVar(&o.generator, "generator-profile", "", "write the load generator's CPU profile to this `file`")
 	f.StringVar(&o.profile, "cpuprofile", "",
 		"write Sluice's CPU profile to this `file`, leaving out runs that start or stop members")
-	f.BoolVar(&o.ahead, "ahead", false, "raise the scheduling priority of this login session (needs privileges)")
 }
 
-func parseCompare(h host.Host, name string, args []string) (compareOptions, error) {
-	c, f := compare.New(h, name, about+workloadHelp())
-	if name == "" {
-		f.Commands = h.Listed("compare ")
-	}
+func parseCompare(h host.Host, args []string) (compareOptions, error) {
+	c, f := compare.New(h, "", about+workloadHelp())
+	f.Commands = h.Listed("compare ")
 	o := compareOptions{Comparison: c}
 	o.register(f)
 	only := f.String("only", "", "comma-separated `workloads` to run, such as put,get (default all)")
@@ -76,8 +69,8 @@ func parseCompare(h host.Host, name string, args []string) (compareOptions, erro
 		o.SluiceFlags = append(o.SluiceFlags, "--enable-pprof")
 	}
 	o.fillDefaults()
-	if min(o.pairs, o.settings.Divide, o.settings.Trials) < 1 || o.settings.Duration < 0 || o.settings.Ops < 0 {
-		return o, flags.Invalid(errors.New("--pairs, --divide, --trials, --duration and --ops must not be negative"))
+	if min(o.pairs, o.settings.Divide) < 1 || o.settings.Duration < 0 || o.settings.Ops < 0 {
+		return o, flags.Invalid(errors.New("--pairs, --divide, --duration and --ops must not be negative"))
 	}
 	for name := range strings.FieldsFuncSeq(*only, func(r rune) bool { return r == ',' }) {
 		i := slices.IndexFunc(workloadNames(), func(w workloadName) bool {
@@ -103,7 +96,6 @@ func (o *compareOptions) fillDefaults() {
 	}
 	or(&o.pairs, 7, 2)
 	or(&o.settings.Divide, 1, 5)
-	or(&o.settings.Trials, 20, 3)
 	o.pairsAlone = min(o.pairs, 3)
 	if few {
 		o.pairsAlone = 1

@@ -32,8 +32,7 @@ type Results struct {
 // CellResult are the runs of one cell; the n-th of both members are a pair.
 type CellResult struct {
 	Family, Title, Cell, Op string
-	Gates                   []workload.Gate
-	Event                   bool `json:",omitempty"` // each run is one event: the worst is shown, too
+	Main                    []workload.Metric
 	Sluice, Etcd            []workload.Sample
 	Error                   string `json:",omitempty"` // why runs are missing
 	Skipped                 string `json:",omitempty"` // why there are none, where the machine cannot do it
@@ -79,58 +78,6 @@ func advantage(m workload.Metric, r stats.Ratio) stats.Ratio {
 	return stats.Ratio{Median: 1 / r.Median, Low: 1 / r.High, High: 1 / r.Low}
 }
 
-// Verdicts on a gate. A claim counts only if its interval lies on the right side as a whole.
-const (
-	met        = "PASS"
-	unsure     = "UNSURE"
-	missed     = "FAIL"
-	unmeasured = "not measured"
-)
-
-// goal returns whether what a gate is about reaches its goal, too; empty if it has none.
-func (c CellResult) goal(g workload.Gate) string {
-	if g.Goal == 0 {
-		return ""
-	}
-	g.Limit = g.Goal
-	_, verdict := c.judge(g)
-	return verdict
-}
-
-// judge returns what a gate is about, and whether it holds.
-func (c CellResult) judge(g workload.Gate) (stats.Ratio, string) {
-	var r stats.Ratio
-	more := g.Metric.More()
-	if g.Absolute {
-		ours, ok := values(c.Sluice, g.Metric)
-		if !ok {
-			return r, unmeasured
-		}
-		r.Median, more = stats.Median(ours), false
-		r.Low, r.High = stats.Bootstrap(ours)
-		if g.Worst {
-			r = stats.Ratio{Median: slices.Max(ours), Low: slices.Min(ours), High: slices.Max(ours)}
-		}
-	} else {
-		var ok bool
-		if r, ok = c.ratio(g.Metric); !ok {
-			return r, unmeasured
-		}
-	}
-	sure, likely := r.High <= g.Limit, r.Median <= g.Limit
-	if more {
-		sure, likely = r.Low >= g.Limit, r.Median >= g.Limit
-	}
-	switch {
-	case sure:
-		return r, met
-	case likely:
-		return r, unsure
-	default:
-		return r, missed
-	}
-}
-
 // failures reports the cells that could not be measured.
 func (r *Results) failures() error {
 	var failed []error
@@ -154,43 +101,36 @@ func (r *Results) find(c CellResult) (CellResult, bool) {
 	return r.Cells[i], true
 }
 
-// drawing shows how we compare: what gates are about, else throughput and CPU, always so that more is better.
+// drawing shows how we compare: each cell's main metrics, always so that more is better.
 func (r *Results) drawing() chart.Report {
 	report := chart.Report{
 		Title: "Sluice compared with etcd",
 		Notes: []string{fmt.Sprintf(
-			"%s, %d CPUs, %s, medians of %d pairs; a bar to the right is better than etcd, a red mark is a gate",
+			"%s, %d CPUs, %s, medians of %d pairs; a bar to the right is better than etcd",
 			r.Began.Format(time.RFC1123), r.CPUs, r.Go, r.Pairs)},
 	}
-	table := chart.Table{Head: []string{"cell", "metric", "sluice", "etcd", "ratio", "from", "to", "gate", ""}}
+	table := chart.Table{Head: []string{"cell", "metric", "sluice", "etcd", "ratio", "from", "to"}}
 	var family chart.Ratios
 	for _, c := range r.Cells {
 		if nameOf(c.Family) != family.Title {
 			report.Panels = appendRatios(report.Panels, family)
 			family = chart.Ratios{Title: nameOf(c.Family), Unit: c.Title}
 		}
-		for _, g := range c.drawn() {
-			ratio, ok := c.ratio(g.Metric)
+		for _, m := range c.drawn() {
+			ratio, ok := c.ratio(m)
 			if !ok {
 				continue
 			}
-			better, gate, verdict := advantage(g.Metric, ratio), "", ""
+			better := advantage(m, ratio)
 			bar := chart.Ratio{
-				Name: c.Cell + " " + string(g.Metric), Value: better.Median, Low: better.Low, High: better.High,
-			}
-			if g.Limit != 0 {
-				_, verdict = c.judge(g)
-				gate, bar.Gate = number(g.Limit), g.Limit
-				if !g.Metric.More() {
-					bar.Gate = 1 / g.Limit
-				}
+				Name: c.Cell + " " + string(m), Value: better.Median, Low: better.Low, High: better.High,
 			}
 			family.Bars = append(family.Bars, bar)
-			ours, _ := values(c.Sluice, g.Metric)
-			theirs, _ := values(c.Etcd, g.Metric)
+			ours, _ := values(c.Sluice, m)
+			theirs, _ := values(c.Etcd, m)
 			table.Rows = append(table.Rows, []string{
-				c.name(), string(g.Metric), number(stats.Median(ours)), number(stats.Median(theirs)),
-				number(ratio.Median), number(ratio.Low), number(ratio.High), gate, verdict,
+				c.name(), string(m), number(stats.Median(ours)), number(stats.Median(theirs)),
+				number(ratio.Median), number(ratio.Low), number(ratio.High),
 			})
 		}
 	}
@@ -199,18 +139,12 @@ func (r *Results) drawing() chart.Report {
 	return report
 }
 
-// drawn are the comparisons of a cell that a drawing has.
-func (c CellResult) drawn() []workload.Gate {
-	var gates []workload.Gate
-	for _, g := range c.Gates {
-		if !g.Absolute {
-			gates = append(gates, g)
-		}
+// drawn returns the metrics of a cell that a drawing has.
+func (c CellResult) drawn() []workload.Metric {
+	if len(c.Main) == 0 {
+		return []workload.Metric{workload.Rate, workload.CPU}
 	}
-	if len(gates) == 0 {
-		gates = []workload.Gate{{Metric: workload.Rate}, {Metric: workload.CPU}}
-	}
-	return gates
+	return c.Main
 }
 
 func appendRatios(panels []chart.Panel, r chart.Ratios) []chart.Panel {

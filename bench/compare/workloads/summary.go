@@ -23,10 +23,10 @@ func columns() []column {
 	return []column{
 		{"ops/s", "throughput", []workload.Metric{workload.Rate}},
 		{"p50 us", "p50 latency", []workload.Metric{workload.P50}},
-		{"p99 us", "p99 latency", []workload.Metric{workload.PutBeside99, workload.P99}},
+		{"p99 us", "p99 latency", []workload.Metric{workload.P99}},
 		{"CPU us/op", "CPU per op", []workload.Metric{workload.CPU}},
 		{"MiB", "peak memory", []workload.Metric{workload.Peak, workload.Resident}},
-		{"time ms", "duration", []workload.Metric{workload.Gap, workload.Wall}},
+		{"time ms", "duration", []workload.Metric{workload.Wall}},
 	}
 }
 
@@ -53,15 +53,12 @@ func measuredColumns(cells []CellResult) []column {
 func printWorkload(w *term.Writer, cells []CellResult, details bool) {
 	name := lookup(cells[0].Family)
 	w.Linef("\n%s: %s", name.name, name.summary)
-	switch {
-	case !details:
+	if !details {
 		printMedians(w, cells)
-	case name.id == workload.LongWork:
-		printMatrix(w, cells)
-	default:
-		for _, c := range cells {
-			printCell(w, c)
-		}
+		return
+	}
+	for _, c := range cells {
+		printCell(w, c)
 	}
 }
 
@@ -100,7 +97,7 @@ func printMedians(w *term.Writer, cells []CellResult) {
 }
 
 // printRatios ends a comparison with one row for each workload. It prints nothing if etcd was not measured.
-func (r *Results) printRatios(w *term.Writer, subject string) {
+func (r *Results) printRatios(w *term.Writer) {
 	paired := slices.DeleteFunc(slices.Clone(r.Cells), func(c CellResult) bool {
 		return c.missing() != "" || len(c.Etcd) == 0
 	})
@@ -126,8 +123,8 @@ func (r *Results) printRatios(w *term.Writer, subject string) {
 	if stolen := stolenPercent(paired); stolen >= stolenPercentMax {
 		w.Linef("\nWarning: the hypervisor took %.1f %% of the CPU time, so the p99 latencies may be its own.", stolen)
 	}
-	w.Linef("\nHow many times better %s is than etcd, as a geometric mean over each workload's cases. Below 1, "+
-		"etcd is better. Ratios in parentheses are within the noise. --details shows more.\n", subject)
+	w.Linef("\nHow many times better Sluice is than etcd, as a geometric mean over each workload's cases. Below 1, " +
+		"etcd is better. Ratios in parentheses are within the noise. --details shows more.\n")
 	w.Table(t)
 }
 

@@ -15,7 +15,7 @@ func TestEveryWorkloadHasANameAndKeepsItsAlias(t *testing.T) {
 	headlines := 0
 	for _, family := range workload.All(workload.Settings{Divide: 1}) {
 		name := nameOf(family.ID)
-		o, err := parseCompare(testHost(io.Discard), "compare", []string{"-headline", "-only", name + "," + family.ID})
+		o, err := parseCompare(testHost(io.Discard), []string{"-headline", "-only", name + "," + family.ID})
 		if err != nil || name == family.ID || !slices.Equal(o.only, []string{family.ID, family.ID}) {
 			t.Errorf("%s is named %q and selects %v: %v", family.ID, name, o.only, err)
 		}
@@ -49,7 +49,7 @@ func TestRatiosAboveOneAreBetterThanEtcd(t *testing.T) {
 		{Family: "W5", Sluice: runs(50, 80, 60, 40, 45, 60), Etcd: etcd},
 	}}
 	var out bytes.Buffer
-	r.printRatios(term.NewWriter(&out), "Sluice")
+	r.printRatios(term.NewWriter(&out))
 	want := "workload cases throughput p99 latency CPU per op peak memory " +
 		"put 2 4.00 4.00 3.00 0.50 get 1 0.50 0.50 0.50 (1.11)"
 	if !strings.HasSuffix(strings.Join(strings.Fields(out.String()), " "), want) {
@@ -71,7 +71,7 @@ func TestEveryTableFitsTheWidth(t *testing.T) {
 		for _, group := range family.Groups {
 			for _, c := range group.Cells {
 				r.Cells = append(r.Cells, CellResult{
-					Family: family.ID, Cell: c.Name, Op: c.Op, Gates: c.Gates, Event: c.Event, Sluice: runs, Etcd: runs,
+					Family: family.ID, Cell: c.Name, Op: c.Op, Main: c.Main, Sluice: runs, Etcd: runs,
 				})
 			}
 		}
@@ -79,7 +79,7 @@ func TestEveryTableFitsTheWidth(t *testing.T) {
 		printWorkload(w, r.Cells[first:first+1], true)
 	}
 	printAgainst(w, r, Results{Cells: r.Cells[:3]})
-	r.printRatios(w, "Sluice")
+	r.printRatios(w)
 	for line := range strings.SplitSeq(out.String(), "\n") {
 		if len(line) > term.Width {
 			t.Errorf("%d columns: %s", len(line), line)

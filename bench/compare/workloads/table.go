@@ -16,18 +16,12 @@ func median(runs []workload.Sample, m workload.Metric) string {
 	return number(stats.Median(v))
 }
 
-// printCell shows every metric of a cell, and its gates. For single events it adds the maximum.
+// printCell shows every metric of a cell.
 func printCell(w *term.Writer, c CellResult) {
 	w.Linef("\n%s (per %s; %s)", c.Cell, c.Op, term.Count(len(c.Sluice), "run"))
 	if missing := c.missing(); missing != "" {
 		w.Linef("  %s", missing)
 		return
-	}
-	value := func(runs []workload.Sample, m workload.Metric) string {
-		if v, ok := values(runs, m); ok && c.Event {
-			return fmt.Sprintf("%s (max %s)", median(runs, m), number(slices.Max(v)))
-		}
-		return median(runs, m)
 	}
 	t := term.Table{Head: []string{"metric", "sluice", "etcd", "ratio [95 %]", ""}, Keys: 1, Text: []int{4}}
 	if len(c.Etcd) == 0 {
@@ -36,12 +30,11 @@ func printCell(w *term.Writer, c CellResult) {
 	for _, m := range workload.Metrics() {
 		if _, ok := values(c.Sluice, m); ok {
 			t.Rows = append(t.Rows, []string{
-				string(m), value(c.Sluice, m), value(c.Etcd, m), ratioText(c, m), subject(workload.Gate{Metric: m}),
+				string(m), median(c.Sluice, m), median(c.Etcd, m), ratioText(c, m), quotient(m),
 			})
 		}
 	}
 	w.Table(t)
-	printGates(w, c)
 }
 
 // missing says why a cell has no result, or returns "".
@@ -55,57 +48,12 @@ func (c CellResult) missing() string {
 	return ""
 }
 
-// printGates shows each measured gate of a cell, with its limit and goal.
-func printGates(w *term.Writer, c CellResult) {
-	for _, g := range c.Gates {
-		r, verdict := c.judge(g)
-		if verdict == unmeasured {
-			continue
-		}
-		goal := ""
-		if g.Goal != 0 {
-			goal = fmt.Sprintf(", goal %s %s", number(g.Goal), c.goal(g))
-		}
-		w.Linef("  %s, %s %s: gate %s %s %s%s",
-			g.Metric, subject(g), term.Ratio(r), bound(g), number(g.Limit), verdict, goal)
-	}
-}
-
-// printGateSummary counts the verdicts of all gates and goals.
-func (r *Results) printGateSummary(w *term.Writer) {
-	gates, goals := map[string]int{}, map[string]int{}
-	for _, c := range r.Cells {
-		for _, g := range c.Gates {
-			_, verdict := c.judge(g)
-			gates[verdict]++
-			goals[c.goal(g)]++
-		}
-	}
-	counted := func(n map[string]int) string {
-		return fmt.Sprintf("%d %s, %d %s, %d %s", n[met], met, n[unsure], unsure, n[missed], missed)
-	}
-	w.Linef("\n%s. Gates: %s, %d not measured. Goals: %s.",
-		term.Count(len(r.Cells), "case"), counted(gates), gates[unmeasured], counted(goals))
-}
-
-func subject(g workload.Gate) string {
-	switch {
-	case g.Worst:
-		return "sluice's worst"
-	case g.Absolute:
-		return "sluice"
-	case g.Metric.Inverse():
+// quotient says which way round a metric's ratio is.
+func quotient(m workload.Metric) string {
+	if m.Inverse() {
 		return "etcd/sluice"
-	default:
-		return "sluice/etcd"
 	}
-}
-
-func bound(g workload.Gate) string {
-	if g.Metric.More() && !g.Absolute {
-		return "at least"
-	}
-	return "at most"
+	return "sluice/etcd"
 }
 
 // number writes v with about three digits.
@@ -153,22 +101,12 @@ func printAgainst(w *term.Writer, before, now Results) {
 	}
 }
 
-// compared are the metrics of a cell that tell most: cost, speed, and what gates are about.
+// compared returns the metrics of a cell that tell most: cost, speed, and what the cell is about.
 func compared(c CellResult) []workload.Metric {
-	want := map[workload.Metric]bool{
-		workload.CPU: true, workload.Allocs: true, workload.Rate: true, workload.P99: true, workload.Wall: true,
-		workload.Peak: true,
-	}
-	for _, g := range c.Gates {
-		want[g.Metric] = true
-	}
-	var all []workload.Metric
-	for _, m := range workload.Metrics() {
-		if want[m] {
-			all = append(all, m)
-		}
-	}
-	return all
+	want := append([]workload.Metric{
+		workload.CPU, workload.Allocs, workload.Rate, workload.P99, workload.Wall, workload.Peak,
+	}, c.Main...)
+	return slices.DeleteFunc(workload.Metrics(), func(m workload.Metric) bool { return !slices.Contains(want, m) })
 }
 
 func ratioText(c CellResult, m workload.Metric) string {

@@ -31,7 +31,7 @@ func TestTrialIsLostOnceMoreThanOnePercentOfAPhaseIsSlow(t *testing.T) {
 	m := Model{Streams: []Stream{{Pods, Update, 100, 100}}}
 	var r recorder
 	r.begin(Steady(10*time.Second), m, 0)
-	r.begin(Compaction(), m, 10*time.Second)
+	r.begin(Phase{name: NameCompaction}, m, 10*time.Second)
 	for range 10 {
 		r.finish(request{stamp: stamp{due: 9 * time.Second}}, 11*time.Second, nil)
 	}
@@ -46,7 +46,7 @@ func TestTrialIsLostOnceMoreThanOnePercentOfAPhaseIsSlow(t *testing.T) {
 
 func TestTrialIsLostAtTheFirstFailedRequest(t *testing.T) {
 	var r recorder
-	r.begin(Compaction(), ForNodes(10), 0)
+	r.begin(Phase{name: NameCompaction}, ForNodes(10), 0)
 	r.finish(request{verb: Get}, time.Millisecond, errors.New("refused"))
 	if reason := r.lost(); reason != "compaction: 1 failed request, first: refused" {
 		t.Errorf("the reason is %q", reason)

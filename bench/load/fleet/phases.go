@@ -42,9 +42,6 @@ func timed(name string, p pace, length time.Duration) Phase {
 	return Phase{name, p, length, func(_ *trial, ctx context.Context) error { return sleep.OrError(ctx, length) }}
 }
 
-// Compaction compacts to the revision at which the phase before it began.
-func Compaction() Phase { return Phase{name: NameCompaction, work: (*trial).compact} }
-
 // PhaseNames returns the phases that a user can choose, in their order.
 func PhaseNames() []string {
 	return []string{NameSteady, NameBurst, NameCompaction, NameCacheCheck, NameAPIRestart, NameMemberRestart}
@@ -77,8 +74,6 @@ func (o Options) phases() []Phase {
 		return p.name != NameSteady && !o.runs(p.name) || p.name == NameCompaction && !o.Compact
 	})
 }
-
-func (t *trial) compact(ctx context.Context) error { return t.store.compact(ctx, t.previousStart) }
 
 // compactSteady removes the history of the steady phase, which is one period.
 func (t *trial) compactSteady(ctx context.Context) error { return t.store.compact(ctx, t.firstEnd) }

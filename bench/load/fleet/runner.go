@@ -118,11 +118,6 @@ func (r *Runner) Run(ctx context.Context, report func(*Trial)) (result *Result, 
 	return result, err
 }
 
-// Replay runs one trial of another model, with the given phases.
-func (r *Runner) Replay(ctx context.Context, m Model, phases []Phase) (*Trial, error) {
-	return r.trial(ctx, m, phases, afterLastPhase)
-}
-
 func (r *Runner) trial(ctx context.Context, m Model, phases []Phase, e ending) (*Trial, error) {
 	if err := r.prepare(ctx, m, phases); err != nil {
 		return nil, err

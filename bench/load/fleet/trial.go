@@ -45,8 +45,8 @@ type trial struct {
 	watchers [apiServers][Events]*watcher
 	samples  []Sample
 	began    time.Duration
-	// The revisions at which the first phase under load ended, and the previous and the current phase began.
-	firstEnd, previousStart, start int64
+	// The revisions at which the first phase under load ended, and the current phase began.
+	firstEnd, start int64
 
 	changes int          // of objects in the fill
 	changed atomic.Int64 // written by the fill, read for the progress line
@@ -120,7 +120,7 @@ func (t *trial) underLoad(ctx context.Context, phases []Phase) (err error) {
 		}()
 	}
 	for _, p := range phases {
-		t.previousStart, t.start = t.start, t.store.revision()
+		t.start = t.store.revision()
 		if err = t.observe(running, p, begin); err != nil {
 			abandon()
 			break

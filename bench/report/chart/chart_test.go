@@ -21,7 +21,7 @@ func panels() []Panel {
 		}},
 		Stacks{"wait", "us", "x", x, []Series{{Name: "a", Y: []float64{1, 2, nan}}, {Name: "b", Y: []float64{3, 0, -1}}}},
 		Heat{"p99", "us", "x", "y", x, []string{"8", "9"}, [][]float64{{1, 2, 3}, {nan, 5, 60000}}},
-		Ratios{"CPU", "etcd / Sluice", []Ratio{{"put", 2.5, 2.2, 3, 3}, {"get", 0.5, 0.4, 0.6, 0}}},
+		Ratios{"CPU", "etcd / Sluice", []Ratio{{"put", 2.5, 2.2, 3}, {"get", 0.5, 0.4, 0.6}}},
 	}
 }
 

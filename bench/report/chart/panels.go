@@ -149,10 +149,10 @@ func (h Heat) draw(c *canvas) {
 	}
 }
 
-// Ratio is one bar of Ratios. Gate is the limit that it is judged by, 0 for none.
+// Ratio is one bar of Ratios.
 type Ratio struct {
-	Name                   string
-	Value, Low, High, Gate float64
+	Name             string
+	Value, Low, High float64
 }
 
 // Ratios shows how much better or worse than 1 each is, on a logarithmic scale.
@@ -169,7 +169,7 @@ func (r Ratios) draw(c *canvas) {
 	c.text(width-20, 14, "dim", "end", r.Unit)
 	span := math.Log(2)
 	for _, b := range r.Bars {
-		for _, v := range []float64{b.Value, b.Low, b.High, b.Gate} {
+		for _, v := range []float64{b.Value, b.Low, b.High} {
 			if v > 0 && !none(v) {
 				span = max(span, math.Abs(math.Log(v)))
 			}
@@ -198,9 +198,6 @@ func (r Ratios) draw(c *canvas) {
 		from, to := min(at(1), at(b.Value)), max(at(1), at(b.Value))
 		c.box(class, from, y+4, to-from, rowHeight-8, 1, title)
 		c.line("range s7", at(b.Low), y+rowHeight/2, at(b.High), y+rowHeight/2)
-		if b.Gate > 0 {
-			c.line("gate", at(b.Gate), y+1, at(b.Gate), y+rowHeight-1)
-		}
 		c.text(width-20, y+15, "", "end", Number(b.Value))
 	}
 }

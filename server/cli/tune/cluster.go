@@ -19,9 +19,6 @@ import (
 	"sluice/server/internal/adminclient"
 )
 
-// Advice names a cluster's bottleneck, with the evidence and the command to run. Its Text method formats it.
-type Advice = advice.Advice
-
 // Mark is a reading of all members' meters.
 type Mark struct{ report statuspage.Report }
 
@@ -35,13 +32,15 @@ func (c *Client) Mark(ctx context.Context) (Mark, error) {
 }
 
 // Advise judges the load of the last minute, or since the last change of a setting.
-func (c *Client) Advise(ctx context.Context) (Advice, error) { return c.AdviseSince(ctx, Mark{}) }
+func (c *Client) Advise(ctx context.Context) (advice.Advice, error) {
+	return c.AdviseSince(ctx, Mark{})
+}
 
 // AdviseSince judges the load since mark.
-func (c *Client) AdviseSince(ctx context.Context, mark Mark) (Advice, error) {
+func (c *Client) AdviseSince(ctx context.Context, mark Mark) (advice.Advice, error) {
 	cluster, err := c.conn.Cluster(ctx)
 	if err != nil {
-		return Advice{}, err
+		return advice.Advice{}, err
 	}
 	// Over a socket, this command has not needed the credentials that other members' client URLs require.
 	root := cluster.Auth && (!c.conn.Used.Socket || c.conn.Target.User != "" || c.conn.Target.Token != "")

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"sluice/bench/process"
+	"sluice/server/diagnosis/advice"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
@@ -54,7 +55,7 @@ func mustRun(t *testing.T, args ...string) string {
 	return out
 }
 
-func advise(t *testing.T, args ...string) (a Advice) {
+func advise(t *testing.T, args ...string) (a advice.Advice) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(mustRun(t, append(args, "--advise", "-o", "json")...)), &a); err != nil {
 		t.Fatal(err)
@@ -62,7 +63,7 @@ func advise(t *testing.T, args ...string) (a Advice) {
 	return a
 }
 
-func pageAdvice(t *testing.T, d *process.Daemon) Advice {
+func pageAdvice(t *testing.T, d *process.Daemon) advice.Advice {
 	t.Helper()
 	page, err := d.Page(t.Context(), statuspage.JSONPath)
 	if err != nil {
@@ -84,7 +85,7 @@ func TestAdviceCanBeFollowedOnALocalCluster(t *testing.T) {
 		t.Errorf("got %q, want %q", out, want)
 	}
 	load(t, first)
-	for _, a := range []Advice{
+	for _, a := range []advice.Advice{
 		advise(t, "--endpoint", c.Members[1].Client), advise(t, "--data-dir", c.Members[2].Dir), pageAdvice(t, first),
 	} {
 		if a.Setting != "flight-bytes" {

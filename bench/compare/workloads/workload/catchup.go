@@ -46,7 +46,6 @@ func catchUp(s Settings) Family {
 			return sample, err
 		}
 	}
-	gate := Gate{Metric: Wall, Limit: 0.3, Goal: 0.1}
 	whole := func(int) (string, string) { return "/catch/", "/catch0" }
 	streams := max(1, watchers/10)
 	own := watch{conns: 10, streams: streams, perStream: watchers / streams, of: of, revision: 1}
@@ -55,10 +54,10 @@ func catchUp(s Settings) Family {
 		{
 			Name: fmt.Sprintf("%d watchers of a key each, from %s revisions back, lean client",
 				watchers, thousands(revisions)),
-			Op: "event", Gates: []Gate{gate}, Run: run(own, int64(own.streams*own.perStream*each)),
+			Op: "event", Main: []Metric{Wall}, Run: run(own, int64(own.streams*own.perStream*each)),
 		}, {
 			Name: fmt.Sprintf("10 watchers of all keys, from %s revisions back, lean client", thousands(revisions)),
-			Op:   "event", Gates: []Gate{gate}, Run: run(all, int64(10*revisions)),
+			Op:   "event", Main: []Metric{Wall}, Run: run(all, int64(10*revisions)),
 		},
 	}}}}
 }

@@ -15,10 +15,6 @@ import (
 // clusterMembers is the size of the clusters that are measured.
 const clusterMembers = 3
 
-// settleTime is how long the members of a young cluster must have been connected before a change of the
-// membership is allowed: etcd's five seconds, and one more.
-const settleTime = 6 * time.Second
-
 // beginCluster starts the members of a new cluster and fills it. Its leader is called until aim says otherwise.
 func (m *Member) beginCluster(ctx context.Context) error {
 	c, err := launch.Start(ctx, launch.Config{
@@ -101,21 +97,20 @@ func (c Cell) at(leader bool) Cell {
 // W14: three members, what they cost together.
 func clusters(s Settings) Family {
 	keys := s.Size(keySpace)
-	p50, cpu := Gate{Metric: P50, Limit: 0.5, Goal: 0.35}, Gate{Metric: CPU, Limit: 4, Goal: 10}
 	one, many := getTraffic(1, 1, keys, false), getTraffic(8, 64, keys, false)
 	spread := stockGetTraffic(9, 64, keys, false)
 	spread.spread = true
 	return Family{ID: "W14", Title: "three members, costs summed", Groups: []Group{
 		{Members: clusterMembers, Fill: filled(keys, 256), Cells: []Cell{
-			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true),
-			putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true),
-			stockPutTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu).at(true),
-			putTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu).at(true),
+			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", P50).at(true),
+			putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", P50).at(true),
+			stockPutTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", CPU).at(true),
+			putTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", CPU).at(true),
 			one.cell(s, "linearizable get", "get").at(true),
 			one.cell(s, "linearizable get", "get").at(false),
 			many.cell(s, "linearizable get", "get").at(true),
 			many.cell(s, "linearizable get", "get").at(false),
-			spread.cell(s, "linearizable get, spread", "get", Gate{Metric: CPU, Limit: 5}),
+			spread.cell(s, "linearizable get, spread", "get", CPU),
 		}},
 	}}
 }

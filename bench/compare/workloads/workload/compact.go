@@ -82,9 +82,9 @@ func compactions(s Settings) Family {
 		return t
 	}
 	compact := Cell{
-		Name:  fmt.Sprintf("compaction of %s revisions, puts at 40 %% of etcd's rate", thousands(revisions)),
-		Op:    "compaction",
-		Gates: []Gate{{Metric: P99, Limit: 0.5, Goal: 0.25}}, Prepare: reference.prepare, Alone: true,
+		Name: fmt.Sprintf("compaction of %s revisions, puts at 40 %% of etcd's rate", thousands(revisions)),
+		Op:   "compaction",
+		Main: []Metric{P99}, Prepare: reference.prepare, Alone: true,
 		Run: func(ctx context.Context, m *Member) (Sample, error) {
 			clients, err := m.stock(1)
 			if err != nil {

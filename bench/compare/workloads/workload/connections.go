@@ -11,11 +11,10 @@ import (
 func connections(s Settings) Family {
 	const inFlight, largeBytes = 64, 256 << 10
 	var cells []Cell
-	gate := Gate{Metric: Rate, Limit: 1}
 	for _, conns := range []int{1, 2, 64} {
-		small := putTraffic(conns, 8*inFlight, s.Size(keySpace), 256).cell(s, "put 256 B", "put", gate)
+		small := putTraffic(conns, 8*inFlight, s.Size(keySpace), 256).cell(s, "put 256 B", "put", Rate)
 		// The lean client cannot send a request that exceeds the window of its stream.
-		large := stockPutTraffic(conns, inFlight, inFlight, largeBytes).cell(s, "put 256 KiB", "put", gate)
+		large := stockPutTraffic(conns, inFlight, inFlight, largeBytes).cell(s, "put 256 KiB", "put", Rate)
 		cells = append(cells, small.at(false).long(), large.thenCompact().at(false).long())
 	}
 	return Family{ID: "W18", Title: "puts by number of connections", Asked: true, Groups: []Group{

@@ -38,19 +38,17 @@ func stockGetTraffic(conns, clients, keys int, serializable bool) traffic {
 // W5: reads of one key.
 func gets(s Settings) Family {
 	keys := s.Size(keySpace)
-	cpu, allocs := Gate{Metric: CPU, Limit: 2.5, Goal: 10}, Gate{Metric: Allocs, Limit: 25, Goal: 6, Absolute: true}
-	p50 := Gate{Metric: P50, Limit: 0.7, Goal: 0.4}
 	many := getTraffic(8, 64, keys, false)
 	reference := &referenceRate{s: s, traffic: many}
 	return Family{ID: "W5", Title: "get", Groups: []Group{{Fill: filled(keys, 256), Cells: []Cell{
-		stockGetTraffic(1, 1, keys, false).cell(s, "linearizable get", "get", p50),
-		getTraffic(1, 1, keys, false).cell(s, "linearizable get", "get", p50),
-		stockGetTraffic(8, 64, keys, false).cell(s, "linearizable get", "get", cpu, allocs),
-		many.cell(s, "linearizable get", "get", cpu, allocs),
-		stockGetTraffic(8, 64, keys, true).cell(s, "serializable get", "get", cpu, allocs).long(),
-		getTraffic(8, 64, keys, true).cell(s, "serializable get", "get", cpu, allocs),
-		getTraffic(100, 1000, keys, false).cell(s, "linearizable get", "get", cpu),
-		many.amongWatches(s, s.Size(2000)).cell("linearizable get", "get", cpu, allocs),
+		stockGetTraffic(1, 1, keys, false).cell(s, "linearizable get", "get", P50),
+		getTraffic(1, 1, keys, false).cell(s, "linearizable get", "get", P50),
+		stockGetTraffic(8, 64, keys, false).cell(s, "linearizable get", "get", CPU, Allocs),
+		many.cell(s, "linearizable get", "get", CPU, Allocs),
+		stockGetTraffic(8, 64, keys, true).cell(s, "serializable get", "get", CPU, Allocs).long(),
+		getTraffic(8, 64, keys, true).cell(s, "serializable get", "get", CPU, Allocs),
+		getTraffic(100, 1000, keys, false).cell(s, "linearizable get", "get", CPU),
+		many.amongWatches(s, s.Size(2000)).cell("linearizable get", "get", CPU, Allocs),
 		reference.cell(many, "linearizable get at 40 % of etcd's rate", 0.4),
 		reference.cell(many, "linearizable get at 70 % of etcd's rate", 0.7),
 	}}}}
@@ -107,6 +105,6 @@ func mixes(s Settings) Family {
 		most.cell(s, "9 gets to a put, 256 B", "call"),
 		half.cell(s, "1 get to a put, 256 B", "call"),
 		reference.cell(beside, "9 gets to a put at 25 % of etcd's rate, LIST of all keys looping", 0.25,
-			Gate{Metric: P99, Limit: 0.5, Goal: 0.2}),
+			P99),
 	}}}}
 }

@@ -13,7 +13,7 @@ import (
 func securedClusters(s Settings) Family {
 	spec := builtin.Spec{Clients: 64, Ops: cmp.Or(s.Ops, s.Size(20_000)), Size: 1300, Keys: s.Size(10_000)}
 	cell := Cell{
-		Name: "Kubernetes mix, 9x64, stock client, spread", Op: "request", Gates: []Gate{{Metric: CPU, Limit: 6}},
+		Name: "Kubernetes mix, 9x64, stock client, spread", Op: "request", Main: []Metric{CPU},
 		Run: func(ctx context.Context, m *Member) (Sample, error) { return kubernetesMix(ctx, m, spec) },
 	}
 	return Family{ID: "W17", Title: "Kubernetes mix on three members with mutual TLS", Groups: []Group{

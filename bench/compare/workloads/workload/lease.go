@@ -156,7 +156,7 @@ func keepAlive(s Settings, leases, connections, streams, burst int) Cell {
 	}
 	return Cell{
 		Name: fmt.Sprintf("keepalive of %s leases, %s, lean client", thousands(leases), shape),
-		Op:   "keepalive", Gates: []Gate{{Metric: CPU, Limit: 2, Goal: 8}}, Run: run,
+		Op:   "keepalive", Main: []Metric{CPU}, Run: run,
 	}
 }
 

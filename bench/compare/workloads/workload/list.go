@@ -148,7 +148,6 @@ func largeValues(s Settings, security Security) Group {
 	few, some, all := s.Size(1000), s.Size(10_000), s.Size(100_000)
 	q := func(n int) rangeQuery { return rangeQuery{key: key(0), end: key(n)} }
 	name := func(n int, what string) string { return "LIST " + thousands(n) + " x 1 KB, " + what }
-	cpu := Gate{Metric: CPU, Limit: 3, Goal: 6}
 	if security != Plain {
 		return Group{Security: security, Fill: filled(some, 1024), Cells: []Cell{
 			listTraffic(1, q(some), false, some).cell(s, name(some, "unary"), "list"),
@@ -165,42 +164,40 @@ func largeValues(s Settings, security Security) Group {
 	}}
 	eight := stockListTraffic(q(some), false)
 	eight.conns, eight.clients = 8, 8
-	limited := Gate{Metric: CPU, Limit: 15, Goal: 40}
 	return Group{Fill: filled(all, 1024), Cells: []Cell{
 		listTraffic(1, q(few), false, few).cell(s, name(few, "unary"), "list"),
-		listTraffic(1, q(some), false, some).cell(s, name(some, "unary"), "list", cpu),
-		listTraffic(1, q(some), true, some).cell(s, name(some, "stream"), "list", cpu),
-		listTraffic(8, q(some), false, some).cell(s, name(some, "unary"), "list", cpu).long(),
-		stockListTraffic(q(some), false).cell(s, name(some, "unary"), "list", cpu),
+		listTraffic(1, q(some), false, some).cell(s, name(some, "unary"), "list", CPU),
+		listTraffic(1, q(some), true, some).cell(s, name(some, "stream"), "list", CPU),
+		listTraffic(8, q(some), false, some).cell(s, name(some, "unary"), "list", CPU).long(),
+		stockListTraffic(q(some), false).cell(s, name(some, "unary"), "list", CPU),
 		eight.cell(s, name(some, "unary"), "list").long(),
-		stockListTraffic(q(some), true).cell(s, name(some, "stream"), "list", cpu).long(),
+		stockListTraffic(q(some), true).cell(s, name(some, "stream"), "list", CPU).long(),
 		listTraffic(1, bare, false, some).cell(s, "LIST "+thousands(some)+" keys only", "list"),
 		listTraffic(1, q(all), false, all).cell(s, name(all, "unary"), "list").long(),
 		listTraffic(1, q(all), true, all).cell(s, name(all, "stream"), "list").long(),
-		listTraffic(1, page, false, page.limit).cell(s, "first page of 500 of "+thousands(all), "page", limited),
+		listTraffic(1, page, false, page.limit).cell(s, "first page of 500 of "+thousands(all), "page", CPU),
 		listTraffic(1, large, false, large.limit).cell(s, "first page of 10k of "+thousands(all), "page").long(),
-		pages.cell(s, "pages of 500 at the first one's revision, 1000 puts/s beside", "page", limited),
+		pages.cell(s, "pages of 500 at the first one's revision, 1000 puts/s beside", "page", CPU),
 		listTraffic(1, count, false, 0).cell(s, "count only, "+thousands(all), "count",
-			Gate{Metric: CPU, Limit: 50, Goal: 300}),
+			CPU),
 	}}
 }
 
 func manyKeys(s Settings) Group {
 	n := s.Size(300_000)
 	q := rangeQuery{key: key(0), end: key(n)}
-	cpu := Gate{Metric: CPU, Limit: 4, Goal: 10}
 	name := "LIST " + thousands(n) + " x 256 B, "
 	return Group{Fill: filled(n, 256), Cells: []Cell{
-		listTraffic(1, q, true, n).cell(s, name+"stream", "list", cpu),
-		listTraffic(1, q, false, n).cell(s, name+"unary", "list", cpu),
-		firstList(name+"stream", listTraffic(1, q, true, n), Gate{Metric: Extra, Limit: 0.1, Goal: 0.05}),
-		firstList(name+"unary", listTraffic(1, q, false, n), Gate{Metric: Extra, Limit: 0.3, Goal: 0.3}),
+		listTraffic(1, q, true, n).cell(s, name+"stream", "list", CPU),
+		listTraffic(1, q, false, n).cell(s, name+"unary", "list", CPU),
+		firstList(name+"stream", listTraffic(1, q, true, n), Extra),
+		firstList(name+"unary", listTraffic(1, q, false, n), Extra),
 	}}
 }
 
 // firstList makes one call to a member that has just been filled: memory that an earlier list has left
 // behind would hide what this one takes.
-func firstList(name string, t traffic, gates ...Gate) Cell {
+func firstList(name string, t traffic, main ...Metric) Cell {
 	run := func(ctx context.Context, m *Member) (Sample, error) {
 		if err := m.Reset(ctx); err != nil {
 			return nil, err
@@ -210,5 +207,5 @@ func firstList(name string, t traffic, gates ...Gate) Cell {
 		}
 		return t.sample(ctx, m, Settings{Duration: time.Minute, Ops: 1})
 	}
-	return Cell{Name: name + ", the first after a start, lean client", Op: "list", Gates: gates, Alone: true, Run: run}
+	return Cell{Name: name + ", the first after a start, lean client", Op: "list", Main: main, Alone: true, Run: run}
 }

@@ -21,5 +21,5 @@ func lockCell(s Settings) Cell {
 		return err
 	}
 	one := traffic{conns: 1, clients: 1, stock: call}
-	return one.cell(s, "lock and unlock", "lock and unlock", Gate{Metric: P50, Limit: 1.5}).long()
+	return one.cell(s, "lock and unlock", "lock and unlock", P50).long()
 }

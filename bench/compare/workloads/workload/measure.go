@@ -15,7 +15,6 @@ import (
 // Work is what a run has done.
 type Work struct {
 	Ops     int
-	Failed  int              // of those
 	Latency *stats.Histogram // nil if nothing was timed
 }
 

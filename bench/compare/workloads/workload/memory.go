@@ -92,13 +92,13 @@ func memory(s Settings) Family {
 	perStream := max(1, watchers/min(streams, 1000))
 	cells := []Cell{
 		{
-			Name: "idle", Op: "member", Gates: []Gate{{Metric: Resident, Limit: 0.9, Goal: 0.6}}, Run: memoryAfter(nothing),
+			Name: "idle", Op: "member", Main: []Metric{Resident}, Run: memoryAfter(nothing),
 		}, {
-			Name: thousands(keys) + " keys x 256 B", Op: "member", Gates: []Gate{{Metric: Resident, Limit: 0.8, Goal: 0.5}},
+			Name: thousands(keys) + " keys x 256 B", Op: "member", Main: []Metric{Resident},
 			Run: memoryAfter(written),
 		}, {
 			Name: thousands(streams) + " idle watch streams on 100 connections", Op: "stream",
-			Gates: []Gate{{Metric: Each, Limit: 0.75, Goal: 0.6}}, Run: memoryEach(streams, idleWatches(100, streams, 1)),
+			Main: []Metric{Each}, Run: memoryEach(streams, idleWatches(100, streams, 1)),
 		}, {
 			Name: thousands(conns) + " idle connections", Op: "connection", Long: true,
 			Run: memoryEach(conns, connected),

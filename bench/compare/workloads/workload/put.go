@@ -33,8 +33,8 @@ func stockPutTraffic(conns, clients, keys, size int) traffic {
 }
 
 // cell makes a cell of a traffic.
-func (t traffic) cell(s Settings, what, op string, gates ...Gate) Cell {
-	return Cell{Name: t.name(what), Op: op, Gates: gates, Run: func(ctx context.Context, m *Member) (Sample, error) {
+func (t traffic) cell(s Settings, what, op string, main ...Metric) Cell {
+	return Cell{Name: t.name(what), Op: op, Main: main, Run: func(ctx context.Context, m *Member) (Sample, error) {
 		return t.sample(ctx, m, s)
 	}}
 }
@@ -44,26 +44,23 @@ func (c Cell) long() Cell { c.Long = true; return c }
 // W1: one client, one call at a time.
 func putLatency(s Settings) Family {
 	keys := s.Size(keySpace)
-	gates := []Gate{{Metric: P50, Limit: 0.5, Goal: 0.3}, {Metric: CPU, Limit: 2.5, Goal: 5}}
+	main := []Metric{P50, CPU}
 	return Family{ID: "W1", Title: "put latency", Groups: []Group{{Cells: []Cell{
-		stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", gates...),
-		putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", gates...),
+		stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", main...),
+		putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", main...),
 	}}}}
 }
 
 // W2: many clients.
 func puts(s Settings) Family {
 	keys := s.Size(keySpace)
-	cpu, allocs := Gate{Metric: CPU, Limit: 3, Goal: 8}, Gate{Metric: Allocs, Limit: 40, Goal: 12, Absolute: true}
-	few, many := Gate{Metric: Rate, Limit: 1.8, Goal: 2.7}, Gate{Metric: Rate, Limit: 2.5, Goal: 6}
-	disk := Gate{Metric: Disk, Limit: 1, Goal: 0.7}
 	return Family{ID: "W2", Title: "put throughput", Groups: []Group{{Cells: []Cell{
-		stockPutTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu, few, allocs, disk),
-		putTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu, many, allocs, disk),
-		putTraffic(8, 64, keys, 1024).cell(s, "put 1 KB", "put", cpu, many),
-		stockPutTraffic(100, 1000, keys, 256).cell(s, "put 256 B", "put", cpu, few).long(),
-		putTraffic(100, 1000, keys, 256).cell(s, "put 256 B", "put", cpu, many),
-		putTraffic(8, 64, keys, 256).amongWatches(s, s.Size(2000)).cell("put 256 B", "put", cpu, allocs),
+		stockPutTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", CPU, Rate, Allocs, Disk),
+		putTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", CPU, Rate, Allocs, Disk),
+		putTraffic(8, 64, keys, 1024).cell(s, "put 1 KB", "put", CPU, Rate),
+		stockPutTraffic(100, 1000, keys, 256).cell(s, "put 256 B", "put", CPU, Rate).long(),
+		putTraffic(100, 1000, keys, 256).cell(s, "put 256 B", "put", CPU, Rate),
+		putTraffic(8, 64, keys, 256).amongWatches(s, s.Size(2000)).cell("put 256 B", "put", CPU, Allocs),
 	}}}}
 }
 
@@ -87,10 +84,10 @@ func (r *referenceRate) prepare(ctx context.Context, reference *Member) error {
 }
 
 // cell makes an open-loop cell at a share of the reference's rate.
-func (r *referenceRate) cell(t traffic, what string, share float64, gates ...Gate) Cell {
+func (r *referenceRate) cell(t traffic, what string, share float64, main ...Metric) Cell {
 	t.rate = 1
 	return Cell{
-		Name: t.name(what), Op: "call", Gates: gates, Prepare: r.prepare,
+		Name: t.name(what), Op: "call", Main: main, Prepare: r.prepare,
 		Run: func(ctx context.Context, m *Member) (Sample, error) {
 			t := t
 			t.rate = share * r.rate
@@ -103,9 +100,9 @@ func (r *referenceRate) cell(t traffic, what string, share float64, gates ...Gat
 func putRates(s Settings) Family {
 	t := putTraffic(8, 64, s.Size(keySpace), 256)
 	reference := &referenceRate{s: s, traffic: t}
-	gates := []Gate{{Metric: P99, Limit: 0.5, Goal: 0.3}, {Metric: P999, Limit: 0.3, Goal: 0.15}}
+	main := []Metric{P99, P999}
 	return Family{ID: "W3", Title: "put at a fixed rate", Groups: []Group{{Cells: []Cell{
-		reference.cell(t, "put 256 B at 40 % of etcd's rate", 0.4, gates...),
-		reference.cell(t, "put 256 B at 70 % of etcd's rate", 0.7, gates...),
+		reference.cell(t, "put 256 B at 40 % of etcd's rate", 0.4, main...),
+		reference.cell(t, "put 256 B at 70 % of etcd's rate", 0.7, main...),
 	}}}}
 }

@@ -85,19 +85,19 @@ func (m *Member) readOnce(ctx context.Context) error {
 
 // W12: restarts.
 func restarts(s Settings) Family {
-	group := func(n int, gates ...Gate) Group {
-		cell := func(kill bool, how string, gates ...Gate) Cell {
+	group := func(n int, main ...Metric) Group {
+		cell := func(kill bool, how string, main ...Metric) Cell {
 			return Cell{
 				Name: fmt.Sprintf("restart with %s keys x 256 B after %s", thousands(n), how), Op: "restart",
-				Gates: gates, Run: func(ctx context.Context, m *Member) (Sample, error) { return m.reboot(ctx, kill) },
+				Main: main, Run: func(ctx context.Context, m *Member) (Sample, error) { return m.reboot(ctx, kill) },
 			}
 		}
 		return Group{Fill: filled(n, 256), Cells: []Cell{
-			cell(true, "kill -9", gates...), cell(false, "a clean stop"),
+			cell(true, "kill -9", main...), cell(false, "a clean stop"),
 		}}
 	}
-	gates := []Gate{{Metric: Wall, Limit: 0.3, Goal: 0.08}, {Metric: CPU, Limit: 1 / 0.3, Goal: 10}}
-	large := group(s.Size(1_000_000), gates...)
+	main := []Metric{Wall, CPU}
+	large := group(s.Size(1_000_000), main...)
 	small := group(s.Size(20_000))
 	for _, g := range []Group{small, large} {
 		for i := range g.Cells {
@@ -105,6 +105,6 @@ func restarts(s Settings) Family {
 		}
 	}
 	return Family{ID: "W12", Title: "restart", Groups: []Group{
-		small, group(s.Size(100_000), gates...), group(s.Size(300_000), gates...), large,
+		small, group(s.Size(100_000), main...), group(s.Size(300_000), main...), large,
 	}}
 }

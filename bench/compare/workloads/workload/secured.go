@@ -3,14 +3,13 @@ package workload
 // W15: the same with TLS.
 func secured(s Settings) Family {
 	keys := s.Size(keySpace)
-	cpu := Gate{Metric: CPU, Limit: 5, Goal: 15}
 	group := func(security Security) Group {
 		what := func(name string) string { return security.String() + ": " + name }
 		return Group{Security: security, Fill: filled(keys, 256), Cells: []Cell{
-			putTraffic(8, 64, keys, 256).cell(s, what("put 256 B"), "put", cpu),
-			getTraffic(8, 64, keys, false).cell(s, what("linearizable get"), "get", cpu),
-			stockPutTraffic(8, 64, keys, 256).cell(s, what("put 256 B"), "put", cpu).long(),
-			stockGetTraffic(8, 64, keys, false).cell(s, what("linearizable get"), "get", cpu).long(),
+			putTraffic(8, 64, keys, 256).cell(s, what("put 256 B"), "put", CPU),
+			getTraffic(8, 64, keys, false).cell(s, what("linearizable get"), "get", CPU),
+			stockPutTraffic(8, 64, keys, 256).cell(s, what("put 256 B"), "put", CPU).long(),
+			stockGetTraffic(8, 64, keys, false).cell(s, what("linearizable get"), "get", CPU).long(),
 		}}
 	}
 	crowd := fan{watchers: s.Size(1000), perStream: min(10, s.Size(1000)), size: 1024, rate: 20}.cell(s)

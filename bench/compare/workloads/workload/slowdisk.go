@@ -12,7 +12,7 @@ func slowDisks(s Settings) Family {
 	for _, delay := range []time.Duration{time.Millisecond, 5 * time.Millisecond, 10 * time.Millisecond} {
 		cell := func(t traffic) Cell {
 			what := fmt.Sprintf("put 256 B, syncs %v longer", delay)
-			c := t.cell(s, what, "put", Gate{Metric: Rate, Limit: 1.2})
+			c := t.cell(s, what, "put", Rate)
 			run := c.Run
 			c.Run = func(ctx context.Context, m *Member) (Sample, error) {
 				sample, err := run(ctx, m)

@@ -29,10 +29,6 @@ type traffic struct {
 	// One of these is set. Lean makes the caller of connection n; stock makes one call.
 	lean  func(n int, g *rand.Rand) caller
 	stock func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error
-	// done ends the load early once it is closed; nil for never. Lean only.
-	done <-chan struct{}
-	// tolerant keeps the load running after a call has failed. Lean only.
-	tolerant bool
 	// beside runs along until its context ends; nil for none.
 	beside func(ctx context.Context, m *Member) error
 }
@@ -96,7 +92,7 @@ func (t traffic) driveLean(ctx context.Context, s Settings, conns []*lean.Conn) 
 	start := time.Now().Add(time.Millisecond)
 	err := loop.Parallel(ctx, len(conns), len(conns), func(ctx context.Context, n int) error {
 		plan := loop.Plan{
-			InFlight: share(t.clients, len(conns), n), Until: start.Add(s.Duration), Done: t.done, Tolerant: t.tolerant,
+			InFlight: share(t.clients, len(conns), n), Until: start.Add(s.Duration),
 		}
 		if s.Ops > 0 {
 			plan.Calls = share(s.Ops, len(conns), n)
@@ -113,7 +109,7 @@ func (t traffic) driveLean(ctx context.Context, s Settings, conns []*lean.Conn) 
 }
 
 func workOf(t *loop.Tally) Work {
-	return Work{Ops: t.Succeeded + t.Failed, Failed: t.Failed, Latency: &t.Latency}
+	return Work{Ops: t.Succeeded, Latency: &t.Latency}
 }
 
 // share is the n-th of so many nearly equal parts of a whole, at least 1.

@@ -83,10 +83,9 @@ func stockGuardedTraffic(conns, clients, keys, size int) traffic {
 // W4: the write of Kubernetes.
 func txns(s Settings) Family {
 	keys := s.Size(keySpace)
-	cpu := Gate{Metric: CPU, Limit: 3, Goal: 7}
 	cells := []Cell{
-		guardedTraffic(8, 64, keys, 1300).cell(s, "guarded put 1.3 KB", "transaction", cpu),
-		stockGuardedTraffic(8, 64, keys, 1300).cell(s, "get, then guarded put 1.3 KB", "get and transaction", cpu),
+		guardedTraffic(8, 64, keys, 1300).cell(s, "guarded put 1.3 KB", "transaction", CPU),
+		stockGuardedTraffic(8, 64, keys, 1300).cell(s, "get, then guarded put 1.3 KB", "get and transaction", CPU),
 	}
 	return Family{ID: "W4", Title: "update as Kubernetes does", Groups: []Group{{Fill: filled(keys, 1300), Cells: cells}}}
 }

@@ -299,13 +299,13 @@ func (m *Member) joinDeaf(ctx context.Context, w watch, streams int) (leave func
 	return func() { closeAll(conns) }, nil
 }
 
-func (f fan) cell(s Settings, gates ...Gate) Cell {
+func (f fan) cell(s Settings, main ...Metric) Cell {
 	name := fmt.Sprintf("%d watchers, %d per stream, %d B, %.0f puts/s, lean client",
 		f.watchers, f.perStream, f.size, f.rate)
 	if f.slow > 0 {
 		name += fmt.Sprintf(", %d %% never read", f.slow*10)
 	}
-	return Cell{Name: name, Op: "event", Gates: gates, Run: func(ctx context.Context, m *Member) (Sample, error) {
+	return Cell{Name: name, Op: "event", Main: main, Run: func(ctx context.Context, m *Member) (Sample, error) {
 		return f.sample(ctx, m, s)
 	}}
 }
@@ -313,12 +313,10 @@ func (f fan) cell(s Settings, gates ...Gate) Cell {
 // W8: one event, many watchers.
 func fanOut(s Settings) Family {
 	n := func(watchers int) int { return s.Size(watchers) }
-	cpu := Gate{Metric: CPU, Limit: 4, Goal: 10}
-	writer := Gate{Metric: Slowdown, Limit: 1.3, Goal: 1.1, Absolute: true}
 	return Family{ID: "W8", Title: "watch fan-out", Groups: []Group{{Cells: []Cell{
 		fan{watchers: n(100), perStream: 1, size: 256, rate: 500}.cell(s),
 		fan{watchers: n(100), perStream: 1, size: 1024, rate: 20}.cell(s).long(),
-		fan{watchers: n(1000), perStream: min(10, n(1000)), size: 1024, rate: 20}.cell(s, cpu, writer),
+		fan{watchers: n(1000), perStream: min(10, n(1000)), size: 1024, rate: 20}.cell(s, CPU, Slowdown),
 		fan{watchers: n(1000), perStream: min(10, n(1000)), size: 1024, rate: 20, slow: 1}.cell(s),
 		fan{watchers: n(1000), perStream: 1, size: 256, rate: 20}.cell(s).long(),
 		fan{watchers: n(10000), perStream: min(100, n(10000)), size: 256, rate: 5}.cell(s).long(),
@@ -336,12 +334,12 @@ func (t traffic) amongWatches(s Settings, streams int) amongWatches {
 	return amongWatches{t, s, streams}
 }
 
-func (a amongWatches) cell(what, op string, gates ...Gate) Cell {
+func (a amongWatches) cell(what, op string, main ...Metric) Cell {
 	idle := watch{conns: 20, streams: a.streams, perStream: 1, of: func(i int) (string, string) {
 		return fmt.Sprintf("/idle/%d", i), ""
 	}}
 	name := a.traffic.name(fmt.Sprintf("%s, %d idle watches", what, a.streams))
-	return Cell{Name: name, Op: op, Gates: gates, Run: func(ctx context.Context, m *Member) (Sample, error) {
+	return Cell{Name: name, Op: op, Main: main, Run: func(ctx context.Context, m *Member) (Sample, error) {
 		crowd, err := m.join(ctx, idle)
 		if err != nil {
 			return nil, err

@@ -54,7 +54,7 @@ func watchUnderReads(s Settings, keys int) Cell {
 	}
 	return Cell{
 		Name: fmt.Sprintf("events 1 KB, 20/s, LISTs of %d x 1 KB on the same connection, stock client", keys),
-		Op:   "event", Gates: []Gate{{Metric: P99, Limit: 0.2, Goal: 0.05}}, Run: run,
+		Op:   "event", Main: []Metric{P99}, Run: run,
 	}
 }
 
