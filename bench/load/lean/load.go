@@ -86,6 +86,7 @@ func (r *run) begin() (next time.Time, err error) {
 		if !r.held {
 			r.slot, r.held = r.free[len(r.free)-1], true
 			r.free = r.free[:len(r.free)-1]
+			r.calls[r.slot] = loop.Call{N: r.began, Slot: r.slot, Due: due}
 			r.method, r.msg = r.Next(r.slot, due, r.msg[:0])
 		}
 		if !r.conn.CanOpen(len(r.msg)) {
@@ -95,7 +96,7 @@ func (r *run) begin() (next time.Time, err error) {
 			return time.Time{}, nil
 		}
 		s := r.conn.Open(r.method)
-		s.Tag, r.calls[r.slot] = r.slot, loop.Call{N: r.began, Slot: r.slot, Due: due}
+		s.Tag = r.slot
 		if err := r.conn.Send(s, r.msg, true); err != nil {
 			return time.Time{}, err
 		}

@@ -27,7 +27,7 @@ type Plan struct {
 
 	Calls int             // the most that are made; 0 is no limit
 	Until time.Time       // no call is due from then on; zero is no limit
-	Done  <-chan struct{} // once it is closed, no further call begins, but those in flight go on
+	Done  <-chan struct{} // once it is closed, a client sends at most the call that it has found due
 
 	// Tolerant keeps the loop running after a call has failed.
 	Tolerant bool

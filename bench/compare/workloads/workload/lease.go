@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"sluice/bench/load/lean"
 	"sluice/bench/load/loop"
-	"sluice/bench/stats"
 	"sluice/internal/sleep"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -46,15 +44,14 @@ func grant(ctx context.Context, m *Member, n int, ttl int64, keys bool) error {
 // renewing is one connection whose streams each have one burst of keepalives under way. A stream's Tag is how many of
 // them are not answered.
 type renewing struct {
-	burst   int
-	conn    *lean.Conn
-	g       *rand.Rand
-	leases  int
-	until   time.Time
-	opsMax  int
+	conn          *lean.Conn
+	g             *rand.Rand
+	leases, burst int
+	plan          loop.Plan
+	tally         *loop.Tally
+
 	began   int
 	waiting int // streams
-	latency stats.Histogram
 	msg     []byte
 }
 
@@ -76,13 +73,13 @@ func (r *renewing) run(ctx context.Context, streams int) error {
 }
 
 func (r *renewing) renew(s *lean.Stream) error {
-	now := time.Now()
-	if now.After(r.until) || r.opsMax > 0 && r.began >= r.opsMax {
+	due, ok := r.plan.Due(r.began, time.Now())
+	if !ok {
 		return nil
 	}
 	r.began += r.burst
 	r.waiting++
-	s.Since, s.Tag = now.UnixNano(), r.burst
+	s.Since, s.Tag = due.UnixNano(), r.burst
 	for range r.burst {
 		r.msg = appendInt(r.msg[:0], 1, leaseID(r.g.IntN(r.leases)))
 		if err := r.conn.Send(s, r.msg, false); err != nil {
@@ -94,7 +91,7 @@ func (r *renewing) renew(s *lean.Stream) error {
 
 // Message checks that the lease lives, and after the last of a burst renews others.
 func (r *renewing) Message(s *lean.Stream, msg []byte) error {
-	r.latency.Record(time.Now().UnixNano() - s.Since)
+	r.tally.Add(loop.Outcome{Call: loop.Call{Due: time.Unix(0, s.Since)}, Ended: time.Now()})
 	ttl, err := dig(msg, 3)
 	if err != nil {
 		return err
@@ -123,31 +120,19 @@ func keepAlive(s Settings, leases, connections, streams, burst int) Cell {
 		}
 		defer closeAll(conns)
 		return m.measure(ctx, func() (Work, error) {
-			work := Work{Latency: &stats.Histogram{}}
-			var mu sync.Mutex // guards work and failed
-			var failed error
-			var wg sync.WaitGroup
+			var tally loop.Tally
 			until := time.Now().Add(s.Duration)
-			for n, c := range conns {
-				wg.Go(func() {
-					r := &renewing{
-						conn: c, g: rand.New(rand.NewPCG(uint64(n), 5)), leases: leases, burst: burst, until: until,
-					}
-					if s.Ops > 0 {
-						r.opsMax = share(s.Ops, len(conns), n)
-					}
-					err := r.run(ctx, share(streams, len(conns), n))
-					mu.Lock()
-					defer mu.Unlock()
-					if err != nil && failed == nil {
-						failed = err
-					}
-					work.Ops += r.latency.Count()
-					work.Latency.Add(&r.latency)
-				})
-			}
-			wg.Wait()
-			return work, failed
+			err := loop.Parallel(ctx, len(conns), len(conns), func(ctx context.Context, n int) error {
+				r := &renewing{
+					conn: conns[n], g: rand.New(rand.NewPCG(uint64(n), 5)), leases: leases, burst: burst,
+					plan: loop.Plan{Until: until}, tally: &tally,
+				}
+				if s.Ops > 0 {
+					r.plan.Calls = share(s.Ops, len(conns), n)
+				}
+				return r.run(ctx, share(streams, len(conns), n))
+			})
+			return workOf(&tally), err
 		})
 	}
 	shape := fmt.Sprintf("%d streams on %d connections", streams, connections)
