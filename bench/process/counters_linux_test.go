@@ -42,7 +42,7 @@ func TestMissingProcessIsAnError(t *testing.T) {
 }
 
 func TestZombieHasNoMemory(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "true")
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", "")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

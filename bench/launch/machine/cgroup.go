@@ -105,7 +105,7 @@ func (g Cgroup) Enter() []string {
 	if g == "" {
 		return nil
 	}
-	return []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, g.file("cgroup.procs")}
+	return []string{"/bin/sh", "-c", `echo $$ >"$0" && exec "$@"`, g.file("cgroup.procs")}
 }
 
 // LiftCPULimit removes the quota that NewCPUCgroup has set.

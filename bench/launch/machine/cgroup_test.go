@@ -19,7 +19,7 @@ func TestADirectoryThatIsNoCgroupIsRefusedAndLeftEmpty(t *testing.T) {
 
 func TestACommandEntersTheCgroupInItsOwnProcess(t *testing.T) {
 	g := Cgroup(t.TempDir())
-	words := append(g.Enter(), "cat", g.file("cgroup.procs"))
+	words := append(g.Enter(), "/bin/sh", "-c", `read -r pid <"$0" && echo "$pid"`, g.file("cgroup.procs"))
 	cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
 	out, err := cmd.Output()
 	if err != nil {
