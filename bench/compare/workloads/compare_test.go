@@ -36,15 +36,14 @@ func TestCompareAlone(t *testing.T) {
 	external.Need(t)
 	const ops = 300
 	file := filepath.Join(t.TempDir(), "results.json")
-	o, err := parseCompare(testHost(io.Discard), []string{
+	var out bytes.Buffer
+	o, err := parseCompare(testHost(&out), []string{
 		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "300", "-duration", "1m", "-only", "w1,W4,get,W9",
 		"-json", file, "-dir", t.TempDir(), "-mailbox-apply", "7", "-details",
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out bytes.Buffer
-	o.Stdout = &out
 	if err := runCompare(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,8 @@ func lockedFiles(t *testing.T, dir string) map[string]bool {
 }
 
 func TestOnlyTheCurrentFileIsLockedInMemory(t *testing.T) {
-	r := start(t, Config{Path: dbPath(t), Mlock: true})
+	// The file grows to the size of a small mapping. An ordinary user may lock only 8 MiB.
+	r := start(t, Config{Path: dbPath(t), Mlock: true, MappingBytes: 1 << 20})
 	r.Writer().Put(Key, revKey(1, 0), make([]byte, 10_000))
 	r.commit(1)
 	check := func(when string) {
