@@ -69,8 +69,10 @@ func (m *Member) buildRaftWorkers() {
 	m.leadership = leadership.New(m.env, leadership.Config{
 		Raft: m.replicate, Network: &m.net, Removed: m.removed, TickAdvance: m.cfg.TickAdvance,
 		Fenced: m.fence.Fenced, Board: m.workers.Board, Lifetime: func() context.Context { return m.loops.ctx },
-		Space: func() *announce.Space { return m.space.LastStatus() }, // these two are built later
-		Stall: func() time.Duration { return m.disk.Stall() },
+		Space:    func() *announce.Space { return m.space.LastStatus() }, // these two are built later
+		Stall:    func() time.Duration { return m.disk.Stall() },
+		Handover: m.cfg.SlowLeaderHandover, Usage: leadership.ProcessUsage(m.net.sentBytes),
+		SteppedDown: func(reason string) { m.cfg.Metrics.Own.StepDowns.WithLabelValues(reason).Inc() },
 		Urgent: func() bool { // the leader uploads the archive, from its WAL
 			return m.cfg.DiskStallMax > 0 || m.cfg.Archive.URL != "" || m.replicate.NeedsDisk() || m.backend.HalfFull()
 		},

@@ -50,14 +50,16 @@ type Config struct {
 	TickAdvance    bool // --initial-election-tick-advance
 	SnapshotCount  uint64
 	CatchUpEntries uint64
-	DiskStallMax   time.Duration // --disk-stall-max; with 0, a stalled leader may keep leading for up to a minute
-	WALsMax        uint
-	SnapshotsMax   uint
-	LearnersMax    int
-	StrictReconfig bool // --strict-reconfig-check, for changes that do not come through a Sluice member's services
-	BcryptCost     int
-	UnsafeNoFsync  bool
-	Mlock          bool // keep the database's pages in memory
+	// SlowLeaderHandover makes a leader hand over to a much faster voter.
+	SlowLeaderHandover bool
+	DiskStallMax       time.Duration // --disk-stall-max; with 0, a stalled leader may keep leading for up to a minute
+	WALsMax            uint
+	SnapshotsMax       uint
+	LearnersMax        int
+	StrictReconfig     bool // --strict-reconfig-check, for changes that do not come through a Sluice member's services
+	BcryptCost         int
+	UnsafeNoFsync      bool
+	Mlock              bool // keep the database's pages in memory
 
 	QuotaBytes      int64 // of the backend; negative: none
 	FreelistType    string

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"maps"
 
 	"sluice/runtime/start/lineage"
 	"sluice/runtime/workers/leases"
@@ -11,6 +12,7 @@ import (
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers := m.workers.Calls()
+	maps.Copy(answers, m.leadership.Calls())
 	answers[leases.CallRenew] = m.leases.ServeRenew
 	answers[leases.CallRenewals] = m.leases.ServeRenewals
 	answers[leases.CallQueries] = m.leases.ServeQueries

@@ -10,12 +10,15 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/text"
 	"sluice/mailbox"
+	"sluice/runtime/peercall"
 	"sluice/runtime/start/lineage"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
+	"sluice/tracing/metrics"
 )
 
 // Network carries raft messages to the other members and brings theirs to the inbox it was made with. The
@@ -150,6 +153,16 @@ func (n *network) Call(ctx context.Context, to uint64, name string, request []by
 		return nil, errNobody
 	}
 	return n.outer.Call(ctx, to, name, request)
+}
+
+// sentBytes returns what the member has sent to the peers that are connected.
+func (n *network) sentBytes() (sum float64) {
+	for _, x := range peercall.Others(n.Members().List(), n.m.boot.MemberID) {
+		if !n.ActiveSince(x.ID).IsZero() {
+			sum += metrics.Value(n.m.cfg.Metrics.Peers.SentBytes.WithLabelValues(text.Hex(x.ID)))
+		}
+	}
+	return sum
 }
 
 // barred says whether id was a member once: nothing passes from it and to it any more.

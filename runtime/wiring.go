@@ -223,6 +223,13 @@ func workerLoops() []loop {
 			},
 		},
 		{
+			name: "handover", finding: stops,
+			run: func(m *Member) runFunc { return m.leadership.RunHandover },
+			sends: []Edge{
+				blocking("replicate", "leadership transfers"),
+			},
+		},
+		{
 			name: "isolation-watcher", finding: condition.NoLeader,
 			run: func(m *Member) runFunc { return m.watchIsolation },
 		},

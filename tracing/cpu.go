@@ -132,6 +132,13 @@ func (m *CPUMeter) Read() CPU {
 	return c
 }
 
+// Limit returns the process's CPU limit in cores as of the last reading, or 0 if it has none.
+func (m *CPUMeter) Limit() float64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.kernel.cores
+}
+
 // Sample is Read for periodic use. While the process is idle, RunQueue can be a few seconds old.
 func (m *CPUMeter) Sample() CPU {
 	c, _ := m.read(true)

@@ -76,6 +76,10 @@ var operationSpecs = []Spec{
 			"timeout, and transfers within a minute.",
 	},
 	{
+		Name: "slow-leader-handover", Type: Bool, Default: "true",
+		Help: "As the leader, transfer leadership to a voter that hears from a quorum at least four times sooner.",
+	},
+	{
 		Name: "volume-reserve-bytes", Type: Bytes,
 		Help: "Free space on the database's or the log's volume below which a member is low on space. The NOSPACE " +
 			"alarm is raised when too few voters have room. 0 means an eighth of the space that the member can use, " +

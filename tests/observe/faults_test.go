@@ -138,7 +138,7 @@ func TestSlowApply(t *testing.T) {
 
 func TestSlowNetwork(t *testing.T) {
 	longtest.Only(t)
-	c := startFaulty(t, true, []string{"--trace-slow=150ms"}, prioritize)
+	c := startFaulty(t, true, []string{"--trace-slow=150ms", "--slow-leader-handover=false"}, prioritize)
 	leader, followers := c.roles()
 	one, other := followers[0], followers[1]
 	delay := func(d *process.Daemon) {

@@ -52,7 +52,7 @@ var runbooksWithoutCommands = []string{
 	"Peers would reject a certificate", "Audit lines are lost", "Add a removed member back", "A member waits to join",
 	"A voter is not listed", "There is a notice", "The root password is lost", "The cluster would not come back",
 	"A member keeps restarting", "The leader keeps changing", "New clients cannot connect",
-	"Two clusters have the same ID",
+	"Two clusters have the same ID", "A slow leader has handed over",
 	// The groups:
 	"Members and quorum", "Space and alarms", "Load", "Backups and damage", "Configuration and logs",
 }

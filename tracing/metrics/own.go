@@ -29,6 +29,7 @@ type Own struct {
 
 	MembershipChanges   *prometheus.CounterVec // sluice_membership_changes_total{action}
 	MaxLearnersMismatch prometheus.Gauge       // sluice_max_learners_mismatch
+	StepDowns           *prometheus.CounterVec // sluice_leader_step_downs_total{reason}
 	Repairs             prometheus.Counter     // sluice_repair_completed_total
 	RepairCopiesSent    prometheus.Counter     // sluice_repair_copies_sent_total
 	BuildInfo           *prometheus.GaugeVec   // sluice_build_info{version,build}
@@ -46,6 +47,9 @@ func newOwn(b builder) *Own {
 		AppendsDropped: b.counter("sluice_raft_append_dropped_total",
 			"Appends from the leader dropped because the disk or apply lagged."),
 		LeaderLosses: b.counter("sluice_leader_losses_total", "Elections other than leadership transfers."),
+		StepDowns: b.counterVec("sluice_leader_step_downs_total",
+			"Times that this member gave up leadership by itself: because it was slow or fenced, or for its disk or space.",
+			"reason"),
 		ProposalsRepeated: b.counter("sluice_proposals_repeated_total",
 			"Requests proposed again because their leader's term ended without them."),
 		RaftQuorum: b.durations("sluice_raft_quorum_seconds",

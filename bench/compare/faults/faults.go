@@ -27,9 +27,9 @@ func kill(_ context.Context, _ *cluster, m *member) error {
 
 func pause(_ context.Context, _ *cluster, m *member) error { return m.Signal(syscall.SIGSTOP) }
 
-func freezeRepeatedly(frozen, period time.Duration) fault {
+func freezeRepeatedly(frozen, period, lasts time.Duration) fault {
 	return func(ctx context.Context, _ *cluster, m *member) error {
-		for end := time.Now().Add(usualDuration); time.Now().Before(end); {
+		for end := time.Now().Add(lasts); time.Now().Before(end); {
 			err := errors.Join(m.Signal(syscall.SIGSTOP), sleep.OrError(ctx, frozen),
 				m.Signal(syscall.SIGCONT), sleep.OrError(ctx, period-frozen))
 			if err != nil {

@@ -37,7 +37,7 @@ var (
 	saturatingLoad = load{putsPerSecond: 300, valueBytes: 256, saturating: true}
 )
 
-const usualDuration = 10 * time.Second
+const usualDuration, longer = 10 * time.Second, 30 * time.Second
 
 func row(name string, target role, f fault, required ...rule) Row {
 	return Row{Name: name, target: target, fault: f, lasts: usualDuration, load: usualLoad, required: required}
@@ -74,10 +74,10 @@ func processRows() []Row {
 		row("leader-killed", leader, kill, noCallFailsViaHealthy),
 		row("follower-killed", follower, kill),
 		row("leader-pauses", leader, pause, noCallFails).lasting(3 * time.Second),
-		row("leader-freezes", leader, freezeRepeatedly(300*ms, 2000*ms)),
-		row("follower-freezes", follower, freezeRepeatedly(300*ms, 2000*ms)),
-		row("leader-stutters", leader, freezeRepeatedly(80*ms, 100*ms)),
-		row("follower-stutters", follower, freezeRepeatedly(80*ms, 100*ms)),
+		row("leader-freezes", leader, freezeRepeatedly(300*ms, 2000*ms, usualDuration)),
+		row("follower-freezes", follower, freezeRepeatedly(300*ms, 2000*ms, usualDuration)),
+		row("leader-stutters", leader, freezeRepeatedly(80*ms, 100*ms, longer), handsOver).lasting(longer),
+		row("follower-stutters", follower, freezeRepeatedly(80*ms, 100*ms, usualDuration)),
 	}
 }
 
@@ -96,9 +96,9 @@ func networkRows() []Row {
 	return []Row{
 		row("leader-vanishes", leader, unplug, noCallFailsViaHealthy),
 		row("follower-vanishes", follower, unplug),
-		row("leader-distant", leader, distant),
+		row("leader-distant", leader, distant, handsOver).lasting(longer),
 		row("follower-distant", follower, distant),
-		row("leader-link-narrow", leader, shape(network.Link{BitsPerSecond: 2_500_000})),
+		row("leader-link-narrow", leader, shape(network.Link{BitsPerSecond: 2_500_000}), handsOver).lasting(longer),
 		row("follower-link-narrow", follower, shape(network.Link{BitsPerSecond: 1_000_000})),
 		row("leader-loses-5", leader, shape(network.Link{Loss: 0.05})),
 		row("leader-loses-20", leader, shape(network.Link{Loss: 0.2})),

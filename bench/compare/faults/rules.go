@@ -180,3 +180,10 @@ func stopsArePrompt(c Comparison) string {
 	slow := slices.DeleteFunc(slices.Clone(c.results[Sluice].stops), func(d time.Duration) bool { return d < stopMax })
 	return counted(len(slow), fmt.Sprintf("stops that took %v or more", stopMax))
 }
+
+func handsOver(c Comparison) string {
+	if ours, theirs := c.median(Sluice), c.median(Etcd); c.has(Etcd) && 4*ours > theirs {
+		return fmt.Sprintf("slow leader: the put p50 via healthy members is %v, over a quarter of etcd's %v", ours, theirs)
+	}
+	return ""
+}

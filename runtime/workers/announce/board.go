@@ -119,7 +119,7 @@ func (b *Board) Fetch(ctx context.Context, id uint64) (Status, error) {
 		return Status{}, fmt.Errorf("request status of %s: %s responded", text.Hex(id), text.Hex(response.ID))
 	}
 	got.status = response.Status
-	got.status.Due = due
+	got.status.Due, got.status.RoundTrip = due, time.Since(got.at)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !got.at.Before(b.peers[id].at) {

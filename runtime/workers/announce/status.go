@@ -37,6 +37,8 @@ type Status struct {
 	Stalled bool   `json:"stalled,omitempty"` // its disk does not respond
 	CutOff  bool   `json:"cutOff,omitempty"`  // it cannot dial its leader
 
+	RoundTrip time.Duration `json:"-"` // of the request for this status
+
 	Watched int64 `json:"watched,omitempty"` // the oldest revision that a watcher needs; 0 without watchers
 
 	Fenced          bool `json:"fenced,omitempty"`

@@ -1,5 +1,5 @@
 // Package leadership moves raft leadership: on request, before a stop, after this member's removal, when it is unfit to
-// lead, and when the leader's process dies. It chooses every successor. It only asks raft for transfers and campaigns,
+// lead or slow, and when the leader's process dies. It chooses every successor. It only asks raft for transfers and campaigns,
 // so election safety remains raft's.
 //
 // When the leader's process dies, the survivors agree on one candidate by pre-vote, even with --pre-vote=false. That
@@ -8,6 +8,16 @@
 // A leader with a stalled disk keeps leading for up to a minute, unless Config.Urgent says otherwise. It then steps down
 // only if a quorum of the other voters stores a new entry in at most half the time that the stalled write has taken. It
 // therefore stays when all disks are slow, and when there are only two voters.
+//
+// A leader hands over for slowness in three steps, whatever the cause:
+//
+//  1. A hint costs no message. It is a late wake-up of the leader, or a slow response to its polls of the statuses.
+//  2. After a hint of 10 ms, the leader surveys the voters: each follower pings the others for two seconds, and reports
+//     the mean delays and the CPU time and bandwidth that it could use. Surveys that move nothing become rarer.
+//  3. If two surveys in a row show a much faster voter with room for the load, the leader transfers to it.
+//
+// slow_core.go has those decisions, without clock or network. Reports also carry the age of the latest handover, so that
+// all members back off together.
 //
 // Every transfer prefers a voter that has caught up, has room on its volumes and has a fast disk. A leader never steps
 // down for one that would have to hand back, unless its own write has hung for five election timeouts. Writes wait for

@@ -48,6 +48,8 @@ type Network interface {
 	RunsSluice(id uint64) bool
 	// Rejected reports whether a peer has rejected this member as removed.
 	Rejected() bool
+	// Call sends a named request to a Sluice peer and returns its response.
+	Call(ctx context.Context, to uint64, name string, request []byte) ([]byte, error)
 }
 
 // Board provides the members' announcements; see announce.Board.
@@ -67,6 +69,9 @@ type Config struct {
 	Urgent      func() bool            // a stall should move leadership now, as when something waits for the disk
 	Removed     <-chan struct{}        // signals that this member was removed from the cluster
 	TickAdvance bool                   // --initial-election-tick-advance
+	Handover    bool                   // --slow-leader-handover
+	Usage       func() Usage           // nil if the member takes no part in surveys
+	SteppedDown func(reason string)    // optional
 	// Lifetime returns the context of the started member. It ends on a failure or a hard stop.
 	Lifetime func() context.Context
 }
@@ -78,6 +83,10 @@ type Controller struct {
 	leaderLost worker.Signal
 	committed  atomic.Uint64 // the commit index a heartbeat ago; written by RunStepDown while this member leads
 	removed    atomic.Bool   // written by RunRemoval
+
+	chosenIn   atomic.Uint64                // the term for which an operator chose this member, until RunHandover takes it
+	handedOver atomic.Pointer[pastHandover] // written by RunHandover
+	measuring  atomic.Bool
 }
 
 // New returns a Controller for the member env.
@@ -86,3 +95,9 @@ func New(env worker.Env, cfg Config) *Controller {
 }
 
 func (c *Controller) leader() uint64 { return c.cfg.Raft.Standing().Leader }
+
+func (c *Controller) countStepDown(reason string) {
+	if c.cfg.SteppedDown != nil {
+		c.cfg.SteppedDown(reason)
+	}
+}

@@ -23,14 +23,15 @@ const (
 
 // A reason makes a leader step down. Its successor must be in a condition that gives it no reason to hand back.
 type reason struct {
+	label   string // in the metric
 	message string
 	worst   condition // of the successor
 }
 
 var (
-	becauseFenced = reason{"transferring leadership because this member is fenced", criticalSpace}
-	becauseFull   = reason{"transferring leadership because this member's volume is nearly full", slowDisk}
-	becauseSlow   = reason{"leadership is handed over because of the disk", lowSpace}
+	becauseFenced = reason{"fenced", "transferring leadership because this member is fenced", criticalSpace}
+	becauseFull   = reason{"space", "transferring leadership because this member's volume is nearly full", slowDisk}
+	becauseSlow   = reason{"disk", "leadership is handed over because of the disk", lowSpace}
 )
 
 // stepDown is the state of RunStepDown.
@@ -115,6 +116,7 @@ func (s *stepDown) attempt(ctx context.Context, term uint64, why reason, index u
 	err := s.transferOnce(ctx, term, next.id)
 	if err == nil {
 		s.failures = 0
+		s.countStepDown(why.label)
 	} else {
 		s.failures++
 		if ctx.Err() == nil {

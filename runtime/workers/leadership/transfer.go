@@ -25,7 +25,11 @@ func (c *Controller) MoveLeader(ctx context.Context, target uint64) error {
 	if x, ok := c.cfg.Network.Members().Get(target); !ok || x.IsLearner || c.conditionNow(ctx, target) == fenced {
 		return ErrBadTransferee
 	}
-	return c.transfer(ctx, term, target)
+	if err := c.transfer(ctx, term, target); err != nil {
+		return err
+	}
+	c.announceChoice(ctx)
+	return nil
 }
 
 // transfer asks raft once to move the leadership of term to target, and waits until target leads. Raft aborts the

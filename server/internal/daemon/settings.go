@@ -45,6 +45,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) r
 		DowngradeCheck:      c.DowngradeCheckTime,
 		LearnerPromoteLag:   c.LearnerPromoteLag,
 		StrictReconfig:      c.StrictReconfigCheck,
+		SlowLeaderHandover:  c.Bool("slow-leader-handover"),
 		DiskStallMax:        c.DiskStallMax,
 		InitialCorruptCheck: c.FeatureGates.Enabled(config.GateInitialCorruptCheck),
 		CorruptCheck:        c.CorruptCheckTime, CompactHashCheck: compactHashCheck(c),

@@ -1,0 +1,208 @@
+package leadership
+
+import (
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"go.etcd.io/raft/v3/tracker"
+	"go.uber.org/zap"
+
+	finding "sluice/internal/condition"
+	"sluice/internal/sleep"
+	"sluice/internal/text"
+	"sluice/runtime/peercall"
+	"sluice/runtime/workers/worker"
+	"sluice/stages/apply/members"
+)
+
+const (
+	// hintGapMax bounds the sleep between two hints. It is random, so that it cannot keep step with a CPU limit's period.
+	hintGapMax = time.Second
+	// noticeFor is how long the status mentions a handover.
+	noticeFor = time.Hour
+)
+
+// RunHandover transfers leadership when this member is much slower as the leader than another voter would be.
+func (c *Controller) RunHandover(ctx context.Context) error {
+	work, cancel := worker.UntilStop(ctx, c.env)
+	defer cancel()
+	for {
+		changed := c.cfg.Raft.Changed()
+		if term := c.cfg.Raft.LeaderTerm(); term != 0 && c.cfg.Usage != nil && c.cfg.Handover {
+			c.lead(work, term)
+		}
+		if err := worker.Await(ctx, c.env, changed); err != nil {
+			return err
+		}
+	}
+}
+
+// lead returns when the term or ctx has ended.
+func (c *Controller) lead(ctx context.Context, term uint64) {
+	var core slowCore
+	began := time.Now()
+	stillLeads := func() bool {
+		if c.chosenIn.CompareAndSwap(term, 0) {
+			core.choose()
+		}
+		return ctx.Err() == nil && c.cfg.Raft.LeaderTerm() == term
+	}
+	for stillLeads() {
+		var hint time.Duration
+		if core.previous == nil {
+			hint = c.awaitHint(ctx)
+		}
+		if !stillLeads() || !c.hasRivals() || !core.wantsSurvey(time.Since(began), hint) {
+			core.previous = nil
+			continue
+		}
+		s := c.survey(ctx)
+		if !stillLeads() {
+			return
+		}
+		if m, ok := core.step(time.Since(began), s); ok {
+			c.stepAside(ctx, term, m)
+		}
+	}
+}
+
+// awaitHint sleeps, and returns a sample of this member's delay that costs no message: how late it woke up, or how
+// soon a quorum responded to the latest poll of the statuses.
+func (c *Controller) awaitHint(ctx context.Context) time.Duration {
+	due := time.Now().Add(rand.N(hintGapMax))
+	sleep.For(ctx, time.Until(due))
+	late := time.Since(due)
+	var polls []time.Duration
+	for _, v := range c.otherVoters() {
+		status, ok := c.cfg.Board.Peer(v.ID)
+		if !ok { // it is down, or too slow to respond in time
+			status.RoundTrip = c.env.Election
+		}
+		polls = append(polls, status.RoundTrip)
+	}
+	if len(polls) == 0 {
+		return late
+	}
+	return max(late, slowestOfQuorum(polls))
+}
+
+func (c *Controller) otherVoters() []members.Member {
+	return peercall.Others(c.cfg.Network.Members().Voters(), c.env.ID)
+}
+
+// hasRivals reports whether the other voters that run Sluice are a quorum. Otherwise none can be shown to be faster.
+func (c *Controller) hasRivals() bool {
+	others, rivals := c.otherVoters(), 0
+	for _, v := range others {
+		if c.cfg.Network.RunsSluice(v.ID) {
+			rivals++
+		}
+	}
+	return rivals > (len(others)+1)/2
+}
+
+// survey has the other voters measure their delays, and measures this member's load meanwhile.
+func (c *Controller) survey(ctx context.Context) survey {
+	others, before, began := c.otherVoters(), c.cfg.Usage(), time.Now()
+	reports := peercall.FanOut(ctx, others, measureFor+3*pingTimeout, func(ctx context.Context, v members.Member) *report {
+		var r report
+		body, err := c.cfg.Network.Call(ctx, v.ID, callMeasure, nil)
+		if err != nil || json.Unmarshal(body, &r) != nil {
+			return nil // etcd and older releases do not measure
+		}
+		return &r
+	})
+	s := survey{
+		leader: c.env.ID, voters: []uint64{c.env.ID}, fit: c.fitSuccessors(), reports: map[uint64]report{},
+		load: c.cfg.Usage().loadSince(before, time.Since(began)), handover: c.latestHandover(),
+	}
+	for i, v := range others {
+		s.voters = append(s.voters, v.ID)
+		if reports[i] != nil {
+			s.reports[v.ID] = *reports[i]
+		}
+		if c.cfg.Network.ActiveSince(v.ID).IsZero() {
+			s.down = append(s.down, v.ID)
+		}
+	}
+	return s
+}
+
+// fitSuccessors returns the voters that have caught up and are healthy. There is none while a snapshot is being sent,
+// which a new leader would have to send again.
+func (c *Controller) fitSuccessors() (ids []uint64) {
+	for id, p := range c.cfg.Raft.Status().Progress {
+		if p.State == tracker.StateSnapshot && !c.cfg.Network.ActiveSince(id).IsZero() {
+			return nil
+		}
+	}
+	for _, next := range c.successors() {
+		if next.lag == 0 && next.condition == healthy {
+			ids = append(ids, next.id)
+		}
+	}
+	return ids
+}
+
+func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
+	log := c.env.Log.With(
+		zap.String("local-member-id", text.Hex(c.env.ID)), zap.String("transferee-member-id", text.Hex(m.to)))
+	log.Warn("transferring leadership because this member is slow",
+		zap.Duration("quorum-delay", m.ours), zap.Duration("transferee-quorum-delay", m.theirs))
+	// A slow member may learn late that its transfer has succeeded.
+	if err := c.transfer(ctx, term, m.to); err != nil {
+		if ctx.Err() == nil {
+			log.Warn("leadership transfer failed", zap.Error(err))
+		}
+		return
+	}
+	now := time.Now()
+	c.handedOver.Store(&pastHandover{at: now, pause: m.pause})
+	c.countStepDown("slow")
+	successor, _ := c.cfg.Network.Members().Get(m.to)
+	notice := finding.Notice.At(finding.Info,
+		"At %s, {member} handed leadership to %s, because it needed %v to hear from a quorum, and %s only %v.",
+		now.UTC().Format(time.RFC3339), successor.Name, m.ours.Round(time.Millisecond),
+		successor.Name, m.theirs.Round(100*time.Microsecond))
+	notice.Runbook = finding.Runbooks + "a-slow-leader-has-handed-over"
+	c.env.Conditions.Probe("handover", func() []finding.Condition {
+		return finding.If(time.Since(now) < noticeFor, notice)
+	})
+}
+
+// pastHandover is this member's latest handover.
+type pastHandover struct {
+	at    time.Time
+	pause time.Duration
+}
+
+func (c *Controller) latestHandover() handover {
+	if past := c.handedOver.Load(); past != nil {
+		return handover{Age: time.Since(past.at), Pause: past.pause}
+	}
+	return handover{}
+}
+
+// announceChoice tells the leader that an operator has chosen it. etcd and older releases never hand over, so they
+// need not know.
+func (c *Controller) announceChoice(ctx context.Context) {
+	standing := c.cfg.Raft.Standing()
+	if standing.Leading {
+		c.chosenIn.Store(standing.Term)
+	} else if c.cfg.Network.RunsSluice(standing.Leader) {
+		ctx, cancel := context.WithTimeout(ctx, measureFor)
+		defer cancel()
+		_, _ = c.cfg.Network.Call(ctx, standing.Leader, callChosen, strconv.AppendUint(nil, standing.Term, 10))
+	}
+}
+
+func (c *Controller) serveChosen(request []byte) ([]byte, error) {
+	term, err := strconv.ParseUint(string(request), 10, 64)
+	if err == nil {
+		c.chosenIn.Store(term)
+	}
+	return nil, err
+}

@@ -1,0 +1,192 @@
+package leadership
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+const (
+	// A successor must hear from a quorum slowerBy times sooner than the leader, and save at least savingMin. At that
+	// factor, the leader's own clients wait a quarter longer afterwards, which is the most that they may lose.
+	slowerBy  = 4
+	savingMin = 10 * time.Millisecond
+	// headroom is how many times the leader's CPU time and traffic a successor must have room for.
+	headroom = 2
+	// worseBy is the growth of a delay that counts as a change.
+	worseBy = 2
+
+	// The pause after a survey that moved nothing doubles between these two.
+	surveyPauseMin, surveyPauseMax = 2 * time.Second, 2 * time.Minute
+	// The pause after a handover grows by handoverPauseGrowth, for as long as each is followed by another.
+	handoverPauseMin, handoverPauseMax = 30 * time.Second, 8 * time.Hour
+	handoverPauseGrowth                = 4
+
+	unreachable = time.Duration(math.MaxInt64 / 16) // sums of a few do not overflow
+)
+
+// report is what a follower has measured. Its JSON keys are a peer protocol.
+type report struct {
+	Delays   map[uint64]time.Duration `json:"delays"` // the mean round trip to each voter that responds to pings
+	Capacity resources                `json:"capacity"`
+	Handover handover                 `json:"handover,omitzero"` // its own latest
+}
+
+// resources are what a leader uses, or what a follower could use.
+type resources struct {
+	Cores          float64 `json:"cores"`
+	BytesPerSecond float64 `json:"bytesPerSecond"` // to its peers
+}
+
+// handover is a step-down for slowness. The zero value is none.
+type handover struct {
+	Age   time.Duration `json:"age"`
+	Pause time.Duration `json:"pause"` // until the next one may follow
+}
+
+// survey is what the leader knows after the followers have measured once.
+type survey struct {
+	leader   uint64
+	voters   []uint64 // with the leader
+	down     []uint64 // the voters that it has no connection to
+	fit      []uint64 // the voters that could lead now, by their logs, disks and volumes
+	reports  map[uint64]report
+	load     resources
+	handover handover // the leader's own latest
+}
+
+// delay returns the round trip between two voters: the longer one if both have measured it.
+func (s survey) delay(a, b uint64, unknown time.Duration) time.Duration {
+	there, knownThere := s.reports[a].Delays[b]
+	back, knownBack := s.reports[b].Delays[a]
+	switch {
+	case slices.Contains(s.down, a) || slices.Contains(s.down, b):
+		return unreachable
+	case !knownThere && !knownBack:
+		return unknown
+	}
+	return max(there, back)
+}
+
+// quorumDelay returns how soon a voter hears from a quorum. A missing measurement, such as one of an etcd member, counts
+// in the leader's favour.
+func (s survey) quorumDelay(id uint64) time.Duration {
+	unknown := unreachable
+	if id == s.leader {
+		unknown = 0
+	}
+	var delays []time.Duration
+	for _, peer := range s.voters {
+		if peer != id {
+			delays = append(delays, s.delay(id, peer, unknown))
+		}
+	}
+	return slowestOfQuorum(delays)
+}
+
+// slowestOfQuorum takes the delays of all other voters, of which there must be one.
+func slowestOfQuorum(delays []time.Duration) time.Duration {
+	slices.Sort(delays)
+	return delays[(len(delays)-1)/2]
+}
+
+// faster reports whether id would be a much faster leader. A leader that is slow only from its load makes any follower
+// look fast, so id must also have room for that load.
+func (s survey) faster(id uint64) bool {
+	ours, theirs, capacity := s.quorumDelay(s.leader), s.quorumDelay(id), s.reports[id].Capacity
+	return ours < unreachable && ours >= slowerBy*theirs && ours-theirs >= savingMin &&
+		capacity.Cores >= headroom*s.load.Cores && capacity.BytesPerSecond >= headroom*s.load.BytesPerSecond
+}
+
+// forwardedDelay returns what the leader's own clients would wait under the successor id.
+func (s survey) forwardedDelay(id uint64) time.Duration {
+	return s.delay(s.leader, id, unreachable) + s.quorumDelay(id)
+}
+
+// nextPause returns the pause that would follow a handover now, or false while that of the cluster's latest one lasts.
+func (s survey) nextPause() (time.Duration, bool) {
+	latest := s.handover
+	for _, r := range s.reports {
+		if r.Handover.Pause > 0 && (latest.Pause == 0 || r.Handover.Age < latest.Age) {
+			latest = r.Handover
+		}
+	}
+	// The longest pause between surveys can delay the next handover, although the last one has not helped.
+	if latest.Pause == 0 || latest.Age > 2*latest.Pause+surveyPauseMax {
+		return handoverPauseMin, true
+	}
+	return min(handoverPauseGrowth*latest.Pause, handoverPauseMax), latest.Age >= latest.Pause
+}
+
+// move is the decision to hand over.
+type move struct {
+	to           uint64
+	ours, theirs time.Duration // the quorum delays
+	pause        time.Duration
+}
+
+// slowCore decides when the leader of one term surveys the voters, and whether it hands over. Times count from any
+// fixed moment. The zero value is a new leader.
+type slowCore struct {
+	chosen   bool          // by an operator
+	accepted time.Duration // the quorum delay with which it was chosen; 0 until that is known
+
+	previous *survey // it found a faster voter, which the next survey must confirm
+
+	hint, pause, next time.Duration // the hint that began the latest surveys, the pause after them, and its end
+}
+
+// choose notes that an operator has made this member the leader.
+func (c *slowCore) choose() { *c = slowCore{chosen: true} }
+
+// wantsSurvey takes a hint, which is a single sample of the leader's delay.
+func (c *slowCore) wantsSurvey(now, hint time.Duration) bool {
+	switch {
+	case c.previous != nil:
+		return true
+	case hint < savingMin && (!c.chosen || c.accepted > 0):
+		return false
+	case now < c.next && hint < worseBy*max(c.hint, savingMin):
+		return false
+	}
+	if now > c.next+surveyPauseMax {
+		c.pause = 0
+	}
+	c.hint = hint
+	return true
+}
+
+// step takes a survey, and returns true if it is the second in a row to call for a move.
+func (c *slowCore) step(now time.Duration, s survey) (move, bool) {
+	previous, ours := c.previous, s.quorumDelay(s.leader)
+	c.previous = nil
+	if c.chosen && c.accepted == 0 && ours < unreachable {
+		c.accepted = ours
+	}
+	tolerated := c.chosen && (c.accepted == 0 || ours < worseBy*c.accepted+savingMin)
+	pause, allowed := s.nextPause()
+	if previous == nil && allowed && !tolerated && slices.ContainsFunc(s.fit, s.faster) {
+		c.previous = &s
+		return move{}, false
+	}
+	c.pause = min(max(2*c.pause, surveyPauseMin), surveyPauseMax)
+	c.next = now + c.pause
+	if previous == nil || !allowed || tolerated {
+		return move{}, false
+	}
+	to, ok := successorAfter(*previous, s)
+	return move{to: to, ours: ours, theirs: s.quorumDelay(to), pause: pause}, ok
+}
+
+// successorAfter returns the voter that was faster in both surveys, and that costs the leader's own clients least.
+func successorAfter(first, second survey) (id uint64, ok bool) {
+	ours := first.quorumDelay(first.leader) + second.quorumDelay(second.leader)
+	least := ours + ours/slowerBy + 1
+	for _, candidate := range second.fit {
+		cost := first.forwardedDelay(candidate) + second.forwardedDelay(candidate)
+		if cost < least && first.faster(candidate) && second.faster(candidate) {
+			id, least = candidate, cost
+		}
+	}
+	return id, id != 0
+}

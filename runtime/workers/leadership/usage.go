@@ -1,0 +1,50 @@
+package leadership
+
+import (
+	"cmp"
+	goruntime "runtime"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"sluice/tracing"
+)
+
+// coresMin is what a member is taken to get on a machine without idle cores, unless it has a lower limit.
+const coresMin = 0.25
+
+// Usage is a reading of a member's counters.
+type Usage struct {
+	CPU       time.Duration // of the process
+	Idle      time.Duration // of all cores of the machine
+	Cores     float64       // the most that the process may use
+	SentBytes float64       // to its peers
+}
+
+// ProcessUsage returns a Config.Usage for this process.
+func ProcessUsage(sentBytes func() float64) func() Usage {
+	meter := tracing.NewCPUMeter()
+	return func() Usage {
+		cpu := meter.Read()
+		cores := float64(min(cpu.Procs, goruntime.NumCPU()))
+		u := Usage{CPU: cpu.Used, Cores: min(cores, cmp.Or(meter.Limit(), cores)), SentBytes: sentBytes()}
+		if proc, err := procfs.NewDefaultFS(); err == nil {
+			stat, _ := proc.Stat() // without it, no core counts as idle
+			u.Idle = time.Duration((stat.CPUTotal.Idle + stat.CPUTotal.Iowait) * float64(time.Second))
+		}
+		return u
+	}
+}
+
+func (u Usage) loadSince(before Usage, elapsed time.Duration) resources {
+	return resources{
+		Cores:          (u.CPU - before.CPU).Seconds() / elapsed.Seconds(),
+		BytesPerSecond: (u.SentBytes - before.SentBytes) / elapsed.Seconds(),
+	}
+}
+
+// coresSince returns how many cores the process could have used.
+func (u Usage) coresSince(before Usage, elapsed time.Duration) float64 {
+	available := (u.CPU - before.CPU + u.Idle - before.Idle).Seconds() / elapsed.Seconds()
+	return min(u.Cores, max(available, coresMin))
+}
