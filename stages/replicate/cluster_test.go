@@ -43,6 +43,7 @@ type member struct {
 	slow       bool    // the state machine acknowledges nothing
 	full       bool    // entries from the leader are discarded, as on a full volume
 	trace      []string
+	losses     int
 }
 
 // cluster is members and a network in one goroutine.
@@ -140,6 +141,7 @@ func (m *member) turn(c *cluster) {
 		m.round, m.readIndex = o.round, o.index
 	}
 	m.wants = m.wants || o.wantSnapshot
+	m.losses += int(o.losses)
 	if o.checkpoint != nil {
 		if o.checkpoint.Keep < m.keep {
 			m.t.Fatalf("member %d: keep %d after %d", m.c.set.ID, o.checkpoint.Keep, m.keep)

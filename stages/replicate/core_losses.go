@@ -13,8 +13,8 @@ type losses struct {
 	transferTerm uint64 // the newest term that a transfer has begun
 }
 
-// noteTransfer looks at a MsgTimeoutNow or MsgVote before raft does. The winner of a poll marks its MsgVote like a
-// transfer's, but its voters have forgotten their leader by then.
+// noteTransfer looks at a MsgTimeoutNow or MsgVote before raft does, and at a MsgTimeoutNow that is sent. The winner of
+// a poll marks its MsgVote like a transfer's, but its voters have forgotten their leader by then.
 func (c *core) noteTransfer(m *raftpb.Message) {
 	switch {
 	case c.node.BasicStatus().Lead == raft.None:

@@ -179,6 +179,9 @@ func (c *core) send(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgAppResp && !m.GetReject() {
 		c.settleNoticed(m.GetIndex())
 	}
+	if m.GetType() == raftpb.MsgTimeoutNow {
+		c.noteTransfer(m)
+	}
 	c.gate.capCommit(m)
 	for i := range c.out.sends {
 		if c.out.sends[i].to == m.GetTo() {
