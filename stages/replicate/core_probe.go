@@ -31,7 +31,7 @@ type sentAppends struct {
 	doubted   bool   // a message may have been lost
 	resendAt  int    // the tick from which that may cause the whole probe to be sent again
 
-	snapshotSent     bool // since the follower's last MsgAppResp; see core_resend.go
+	snapshot         *raftpb.SnapshotMetadata // sent, and neither acknowledged nor rejected; see core_resend.go
 	snapshotWithheld bool
 
 	// The last MsgApp of any kind.
@@ -120,7 +120,7 @@ func (c *core) noteAppendResponse(m *raftpb.Message) {
 	if s == nil || s.term != m.GetTerm() {
 		return
 	}
-	c.allowSnapshot(m.GetFrom(), s)
+	c.allowSnapshot(m, s)
 	if !s.open || m.GetReject() || m.GetIndex() < s.index {
 		return
 	}

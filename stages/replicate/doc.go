@@ -57,10 +57,10 @@
 // messages, or after 1 MiB if the leader was elected during the stall. Such a leader sends only with each heartbeat.
 //
 // A stall costs no more as reads or time go on. A leader sends each entry of a probe once, a MsgApp without news once
-// per tick, and no second snapshot before a MsgAppResp. Once a follower has 512 unacknowledged messages and is silent
-// for an election timeout, it is only probed. A follower keeps no repeated frame, and one response of each kind per
-// peer for its next write. If an older leader or etcd repeats its probe, the follower delays its heartbeat responses,
-// which limits that to about 2 MiB per election timeout.
+// per tick, and no second snapshot before the follower has acknowledged or rejected the index of the first. Once a
+// follower has 512 unacknowledged messages and is silent for an election timeout, it is only probed. A follower keeps
+// no repeated frame, and one response of each kind per peer for its next write. If an older leader or etcd repeats its
+// probe, the follower delays its heartbeat responses, which limits that to about 2 MiB per election timeout.
 //
 // The stored index is the last entry that is committed and synced here, together with a term in which it is committed.
 // Entries of a deposed leader stop counting as soon as they are replaced in memory. The database and the archive wait

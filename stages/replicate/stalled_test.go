@@ -412,6 +412,49 @@ func TestMemberWithAStalledWALIsSentOneSnapshot(t *testing.T) {
 	}
 }
 
+func TestResponsesFromBeforeASnapshotCauseNoSecondOne(t *testing.T) {
+	c := newCluster(t, 3, func(s *Settings) { aheadOfDisk(s); s.CatchUpEntries = 50 })
+	l := c.elect()
+	f := c.others(l)[0]
+	f.stalled = true
+	l.proposeEach(c, 1, 10)
+	c.isolate(f.c.set.ID)
+	l.c.peer(PeerInput{Unreachable: f.c.set.ID})
+	l.proposeEach(c, 11, 300)
+	c.heal()
+	snapshots := 0
+	c.sent = func(m *raftpb.Message) {
+		if m.GetType() == raftpb.MsgSnap {
+			snapshots++
+		}
+	}
+	c.tick(2)
+	l.c.offered(l.snapshot(l.index))
+	c.run()
+	l.c.peer(PeerInput{Snapshot: SnapshotDelivered, To: f.c.set.ID})
+	for len(f.appends) > 0 && f.installed == 0 { // the disk returns, but stays slow
+		f.persist(c)
+		c.tick(2 * l.c.set.ElectionTicks)
+	}
+	f.stalled = false
+	l.proposeEach(c, 301, 310)
+	c.tick(2)
+	if snapshots != 1 || f.index != l.index {
+		t.Errorf("after %d snapshots, it has applied entry %d of %d", snapshots, f.index, l.index)
+	}
+}
+
+func TestDeliveredSnapshotThatTheFollowerLostIsSentAgain(t *testing.T) {
+	s := newSnapshotScene(t)
+	s.send()
+	s.loseSnapshots = false
+	s.leader.c.peer(PeerInput{Snapshot: SnapshotDelivered, To: s.follower.c.set.ID})
+	s.tick(3)
+	if s.follower.index != s.leader.index {
+		t.Errorf("the follower has applied entry %d of %d", s.follower.index, s.leader.index)
+	}
+}
+
 func TestLostProbeIsSentAgain(t *testing.T) {
 	c := newCluster(t, 3, aheadOfDisk)
 	l := c.elect()
