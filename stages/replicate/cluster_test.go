@@ -180,7 +180,7 @@ func (m *member) persist(c *cluster) {
 		if at > uint64(len(m.disk)) {
 			m.t.Fatalf("member %d: entry %d written behind %d", m.c.set.ID, a.Entries[0].GetIndex(), m.base+uint64(len(m.disk)))
 		}
-		m.disk = append(m.disk[:at:at], a.Entries...)
+		m.disk = append(m.disk[:at], a.Entries...)
 	}
 	if a.HardState != nil {
 		m.hardState = a.HardState

@@ -42,7 +42,7 @@ type Settings struct {
 const (
 	heartbeatTicks      = 1
 	messageBytesMax     = 1 << 20   // of one MsgApp
-	inflightMessages    = 4096      // MsgApps that one follower has not acknowledged; it serves from them in a stall
+	inflightMessages    = 1 << 16   // MsgApps that one follower has not acknowledged; it serves from them in a stall
 	inflightMessagesMin = 512       // that limit in etcd and older releases
 	inflightBytesMax    = 64 << 20  // of those MsgApps
 	applyingBytesMax    = 16 << 20  // handed to apply and not acknowledged

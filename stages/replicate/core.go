@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -78,6 +79,8 @@ type core struct {
 	reading     bool                 // a Reread is out
 	readFor     uint64               // for which follower the last one was
 	forgetAfter int                  // ticks until a leader may be forgotten again
+
+	trackerConfig tracker.Config // conf, as status reports it
 
 	poll     poll
 	losses   losses
@@ -210,7 +213,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 func (c *core) configured(conf *raftpb.ConfState) {
 	voters := conf.GetVoters()
 	c.alone = len(voters) == 1 && voters[0] == c.set.ID
-	c.conf = conf
+	c.conf, c.trackerConfig = conf, c.node.Status().Config
 	c.outside = !c.within(c.set.ID)
 	c.leaderLeft = c.standing.Leader != 0 && !c.within(c.standing.Leader)
 	c.single = c.alone && len(conf.GetLearners())+len(conf.GetVotersOutgoing()) == 0

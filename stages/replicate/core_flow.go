@@ -43,11 +43,12 @@ func (c *core) pauseSilentFollowers() {
 		return
 	}
 	// Only raft's status counts the appends, but it copies every window. An append has at least one entry, so the
-	// indexes rule out most followers, and a member that is down is already being probed.
+	// indexes rule out most followers, and a member that is down is already being probed. The rest are checked once per
+	// election timeout.
 	var suspects []uint64
 	c.node.WithProgress(func(id uint64, _ raft.ProgressType, progress tracker.Progress) {
 		at, heard := c.heardAt[id]
-		silent := heard && c.ticks-at > c.set.ElectionTicks
+		silent := heard && c.ticks-at > c.set.ElectionTicks && (c.ticks-at-1)%c.set.ElectionTicks == 0
 		if silent && progress.State == tracker.StateReplicate && progress.Next-progress.Match > inflightMessagesMin {
 			suspects = append(suspects, id)
 		}

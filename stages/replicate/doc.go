@@ -53,7 +53,7 @@
 //
 // Up to UnsyncedBytesMax of committed entries go to apply before this member has synced them, so that one stalled disk
 // delays no request. A membership change waits for the sync, and so do the entries after it or after a received
-// snapshot. A follower's lead over its disk also ends where the leader stops sending: after 4,096 unacknowledged
+// snapshot. A follower's lead over its disk also ends where the leader stops sending: after 65,536 unacknowledged
 // messages, or after 1 MiB if the leader was elected during the stall. Such a leader sends only with each heartbeat.
 //
 // A stall costs no more as reads or time go on. A leader sends each entry of a probe once, a MsgApp without news once

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"runtime"
 	"testing"
 
 	"go.etcd.io/raft/v3"
@@ -13,8 +14,7 @@ func TestUnacknowledgedAppendsAreLimited(t *testing.T) {
 		queueBytes                  int64
 		entryBytes, written, inward int
 	}{
-		"few appends":                   {0, 8, 4095, 4095},
-		"too many appends":              {0, 8, 4100, 4096},
+		"too many appends":              {0, 8, 65_540, 65_536},
 		"within the follower's queue":   {1280 << 10, 500 << 10, 2, 2},
 		"above the follower's queue":    {1280 << 10, 500 << 10, 5, 3},
 		"entries larger than the queue": {1280 << 10, 1536 << 10, 2, 1},
@@ -152,5 +152,31 @@ func TestLeaderCopiesNoStatusForAMemberThatIsDown(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(10, l.c.pauseSilentFollowers); n > 0 {
 		t.Errorf("%v allocations at each tick, want none", n)
+	}
+}
+
+func TestStalledFollowerServesFor35SecondsAt350PutsASecond(t *testing.T) {
+	c := newCluster(t, 3, aheadOfDisk)
+	l := c.elect()
+	f := c.others(l)[0]
+	f.stalled = true
+	for range 350 {
+		for range 35 {
+			l.put(c, 1100)
+		}
+		c.tick(1)
+	}
+	if f.index != l.index || l.wants {
+		t.Errorf("the follower has applied entry %d of %d; snapshot wanted: %t", f.index, l.index, l.wants)
+	}
+	if n := f.waitingResponses(); n > 8 {
+		t.Errorf("%d responses wait for the disk", n)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	status := l.c.status()
+	runtime.ReadMemStats(&after)
+	if bytes := after.TotalAlloc - before.TotalAlloc; bytes > 32<<10 || len(status.Progress) != 3 {
+		t.Errorf("a status of %d members takes %d bytes", len(status.Progress), bytes)
 	}
 }

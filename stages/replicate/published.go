@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
 )
 
 // published is what anybody may read at any time. Run alone writes it.
@@ -28,7 +29,7 @@ type published struct {
 func (p *published) init(c *core) {
 	p.standing.Store(&Standing{})
 	p.changed.Store(new(make(chan struct{})))
-	p.status.Store(new(c.node.Status()))
+	p.status.Store(c.status())
 	p.update(c)
 }
 
@@ -47,9 +48,19 @@ func (p *published) update(c *core) {
 	}
 	p.standing.Store(new(c.standing))
 	if was.Leader != c.standing.Leader || was.Term != c.standing.Term {
-		p.status.Store(new(c.node.Status()))
+		p.status.Store(c.status())
 		close(*p.changed.Swap(new(make(chan struct{}))))
 	}
+}
+
+// status is raft's Status without the followers' windows. Raft would copy each, and one that was ever full has 1 MiB.
+func (c *core) status() *raft.Status {
+	status := &raft.Status{BasicStatus: c.node.BasicStatus(), Config: c.trackerConfig}
+	if status.RaftState == raft.StateLeader {
+		status.Progress = map[uint64]tracker.Progress{}
+		c.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) { status.Progress[id] = p })
+	}
+	return status
 }
 
 func (p *published) tickAge(now int64) time.Duration {
@@ -89,7 +100,7 @@ func (s *Stage) LeaderTerm() uint64 {
 func (s *Stage) Changed() <-chan struct{} { return *s.published.changed.Load() }
 
 // Status returns raft's status as of the last tick, change of leader or Observe, with the progress of the peers
-// when this member leads. The caller must not change it.
+// when this member leads. Their Inflights are nil. The caller must not change it.
 func (s *Stage) Status() raft.Status { return *s.published.status.Load() }
 
 // TransferTimeout returns how long one leadership transfer may take: an election timeout, and more if this member's

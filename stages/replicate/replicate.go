@@ -399,7 +399,7 @@ func (s *Stage) turnIntake() (n int, closed bool) {
 		case in.advance != 0:
 			s.core.advance(in.advance)
 		case in.observed != nil:
-			s.published.status.Store(new(s.core.node.Status()))
+			s.published.status.Store(s.core.status())
 			close(in.observed)
 		default:
 			panic("replicate: empty intake message")
@@ -414,11 +414,11 @@ func (s *Stage) turnTick() int {
 	ticked, _ := s.ticks.Receiver().TryReceive(s.ticked[:0])
 	if len(ticked) > 0 {
 		s.core.tick(s.clock(), int64(s.cfg.Tick))
-		status := s.core.node.Status()
-		s.published.status.Store(&status)
+		status := s.core.status()
+		s.published.status.Store(status)
 		s.published.extraTimeouts.Store(int64(s.core.stretch() - 1))
 		s.published.needsDisk.Store(s.core.needsDisk())
-		s.gates.window.Set(pausedFollowers(&status))
+		s.gates.window.Set(pausedFollowers(status))
 	}
 	s.ticked = ticked
 	return len(ticked)
