@@ -66,6 +66,8 @@ var limitTests = map[string][]string{
 	"Rules for users and prefixes": {"runtime/shares.AtMost64Rules"},
 	"How far a follower can lag": {
 		"stages/replicate.FollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries", "stages/replicate.PastIsBounded",
+		"stages/replicate.ReturningMemberGetsTheLogWhileThatIsKeptAndCheaper",
+		"runtime/workers/space.LogForOtherMembersLeavesTheReserveAndRoomForACopy",
 	},
 	"Unsent responses of a watch stream": {
 		"stages/watch.StreamQueuesResponsesUpToItsLimits", "stages/watch.SlowStreamDelaysOnlyItself",

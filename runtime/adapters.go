@@ -29,9 +29,6 @@ func (e replicatePersist) Append(a replicate.Append) error {
 }
 
 func (e replicatePersist) Checkpoint(c replicate.Checkpoint) error {
-	if e.m.logSpace.Cramped() {
-		c.Keep = 0 // a follower that needs the released segments gets a snapshot
-	}
 	return e.m.persistIn.Sender(mailbox.Refuse).Send(e.m.loops.ctx, persist.Checkpoint(c))
 }
 

@@ -235,7 +235,7 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	m.persist = persist.New(persist.Config{
 		In: m.persistIn.Receiver(), Back: m.rereading.Receiver(), Out: persistOut{m}, WAL: m.boot.WAL, Snap: m.boot.Snap, Log: m.log.Named("persist"),
 		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: persistMetrics(m.cfg.Metrics),
-		Pacer: m.pacing.Pacer,
+		Pacer: m.pacing.Pacer, FirstKept: m.replicate.FirstKept,
 	})
 	m.buildRaftWorkers()
 	return nil
@@ -298,7 +298,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 		IntakeMessages: box.Replicate, PeerMessages: box.Replicate, PeerBytesMax: m.cfg.PeerBytes,
 		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: out,
 		Failover: m, Check: m.changes.Check, Stored: m.stored.raise, HonoursTerms: m.net.honoursTerms,
-		Metrics: replicateMetrics(m.cfg.Metrics),
+		Retention: m.logRetention, Metrics: replicateMetrics(m.cfg.Metrics),
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,
 			Heartbeat: m.meters.trails.Heartbeat, Append: m.meters.trails.Append, Entries: m.meters.trails.Entries,

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"sluice/runtime/workers/space"
+	"sluice/stages/replicate"
 )
 
 // LowSpace describes this member's volume that is down to its reserve. It returns nil if there is none.
@@ -12,6 +13,16 @@ func (m *Member) LowSpace() error { return m.space.Shortage() }
 // KeepingUp returns a context that ends with space.ErrOutOfSpace when this member has no room for its leader's entries.
 // Clients should then use another member. Once this one applies entries again, it returns a new context.
 func (m *Member) KeepingUp() context.Context { return m.space.KeepingUp() }
+
+// logRetention bounds the log that is kept for other members. A snapshot counts as cheaper once the log exceeds the
+// database by a segment.
+func (m *Member) logRetention() replicate.Retention {
+	database, _ := m.backend.Size()
+	kept, room := m.logSpace.Retention()
+	return replicate.Retention{
+		SnapshotBytes: database + m.cfg.segmentBytes(), KeptBytes: kept, RoomBytes: room, VoterDown: m.net.voterDown(),
+	}
+}
 
 // newSpaceGuard connects the volumes to the stages. The guard passes writes on to next.
 func newSpaceGuard(m *Member, next space.Proposer) *space.Guard {

@@ -215,7 +215,10 @@ func (s *Stepped) EndBatch() { s.m.backend.Tick() }
 
 // Purge removes old snapshot files and released log segments.
 func (s *Stepped) Purge() error {
-	return errors.Join(s.m.boot.Snap.Purge(s.m.cfg.SnapshotsMax), s.m.boot.WAL.Purge(s.m.cfg.WALsMax))
+	m := s.m
+	m.logSpace.Reclaim()
+	return errors.Join(
+		m.boot.Snap.Purge(m.cfg.SnapshotsMax), m.boot.WAL.PurgeInSteps(m.cfg.WALsMax, m.replicate.FirstKept(), nil))
 }
 
 // RequestRepair fences the member as outvoted, so that its next start repairs its database.

@@ -82,7 +82,8 @@ var storageSpecs = []Spec{
 	},
 	{
 		Name: "snapshot-catchup-entries", Type: Entries, Default: "5000", Field: "SnapshotCatchUpEntries",
-		Help: "Number of entries kept after a snapshot so that slow followers can catch up.",
+		Help: "Number of entries kept in memory for slow followers. Below the default, " +
+			"a follower that lags by more gets a snapshot, although the WAL may have its entries.",
 	},
 	{
 		Name: "max-snapshots", Type: Count, Default: "5", Field: "SnapshotsMax",

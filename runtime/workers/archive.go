@@ -51,7 +51,7 @@ func (w *Set) BuildArchive(boot *bootstrap.Storage, leaseTTLMin int64) {
 	cfg, s := *w.archiving, &w.stages
 	cfg.Member, cfg.Database, cfg.Ready, cfg.LeaseTTLMin, cfg.Metrics = s.Member, s.Store, s.Ready, leaseTTLMin, metrics
 	cfg.Members = func() []members.Member { return s.Store.Tables().Members.List() }
-	cfg.NewReader = func() archive.LogReader { return boot.WAL.ReaderWithReleased() }
+	cfg.NewReader = func() archive.LogReader { return boot.WAL.Reader() }
 	applied, _ := boot.Backend.ConsistentIndex()
 	if o := w.cfg.Archive; !o.IsS3() && store.SameFileSystem(o.URL, w.cfg.SnapDir) {
 		cfg.SharesVolume = true

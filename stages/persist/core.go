@@ -134,9 +134,6 @@ func (c *core) checkpoint(p *plan, m Checkpoint) {
 		p.steps = append(p.steps, step{state: c.state})
 	}
 	c.snapshot(p, m.Snapshot)
-	if m.Keep > 0 {
-		index = min(index, m.Keep-1)
-	}
 	p.release = max(p.release, index)
 }
 

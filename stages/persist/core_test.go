@@ -75,11 +75,7 @@ func parseMessage(t *testing.T, line string) Message {
 	t.Helper()
 	words := strings.Fields(line)
 	if words[0] == "checkpoint" {
-		m := Checkpoint{Snapshot: snapshotAt(t, words[1])}
-		if len(words) > 2 {
-			scan(t, words[2], "keep=%d", &m.Keep)
-		}
-		return m
+		return Checkpoint{Snapshot: snapshotAt(t, words[1])}
 	}
 	var m Append
 	for _, word := range words[1:] {

@@ -6,8 +6,8 @@
 //     that a Reread requested.
 //   - Invariants: a response is released only when everything before it that must be durable is durable. Records keep
 //     the order of their messages. Every Append is acknowledged, in order. The commit index in the log never decreases.
-//     The first failed write or sync ends the stage, without a retry. A segment is retained as long as the newest
-//     Checkpoint says that one of its entries may be reread.
+//     The first failed write or sync ends the stage, without a retry. Purge leaves the segments from which
+//     entries may be reread.
 //   - When full: replicate holds the messages that it has no credit for, in one pending batch of its own.
 //   - Restart: wal.Recover returns everything that was acknowledged; see runtime/start/bootstrap.
 //

@@ -30,10 +30,9 @@ type Append struct {
 
 // Checkpoint asks for a disk snapshot: Data is the v2 image, Metadata has index, term and ConfState. The
 // database must be durable up to the index before this is sent. It writes the .snap file, then the log's
-// snapshot record, then gives up the segments that only hold entries up to its index and below Keep.
+// snapshot record, then gives up the segments that only hold entries up to its index.
 type Checkpoint struct {
 	Snapshot *raftpb.Snapshot
-	Keep     uint64 // the first entry that must stay readable, for Reread; 0 for none
 }
 
 // Ack answers one or more Appends and at most one Checkpoint, in order.
@@ -44,7 +43,7 @@ type Ack struct {
 	CheckpointIndex uint64            // index of the newest Checkpoint done; 0 when none
 }
 
-// Reread asks the reader for durable entries that no segment given up holds: those from First to Last, as many as have
+// Reread asks the reader for durable entries that have not been purged: those from First to Last, as many as have
 // no more than BytesMax bytes and one at least. Terms are theirs, ascending, the first at or below First.
 type Reread struct {
 	First, Last uint64

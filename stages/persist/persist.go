@@ -39,7 +39,7 @@ type Metrics struct {
 	Snap      snap.Metrics
 }
 
-// Config is what the stage needs. All fields but Meter, Metrics, Now and Pacer are required.
+// Config is what the stage needs. All fields but FirstKept, Meter, Metrics, Now and Pacer are required.
 type Config struct {
 	In   mailbox.Receiver[Message]
 	Back mailbox.Receiver[Reread] // of Reread; at most one waits
@@ -47,6 +47,9 @@ type Config struct {
 	WAL  *wal.WAL  // becomes the stage's own: Run closes it
 	Snap *snap.Dir // becomes the stage's own
 	Log  *zap.Logger
+
+	// FirstKept returns the first entry that Purge must leave readable, whatever MaxWALs says; 0 for none.
+	FirstKept func() uint64
 
 	MaxWALs      uint // --max-wals, 0 keeps all
 	MaxSnapshots uint // --max-snapshots, 0 keeps all
@@ -115,6 +118,9 @@ func New(c Config) *Stage {
 	}
 	if c.Metrics.WALBytes == nil {
 		c.Metrics.WALBytes = tracing.Nop
+	}
+	if c.FirstKept == nil {
+		c.FirstKept = func() uint64 { return 0 }
 	}
 	if c.Now == nil {
 		c.Now = tracing.Clock
@@ -319,7 +325,7 @@ func (s *Stage) purgeSegments(stop <-chan struct{}) error {
 	job := s.Pacer.Begin(pacer.Purge, func() bool { return backlog > purgeBacklog })
 	defer job.End()
 	permit := reclaim.Paced(job, stop)
-	return s.WAL.PurgeInSteps(s.MaxWALs, func(left int) int64 {
+	return s.WAL.PurgeInSteps(s.MaxWALs, s.FirstKept(), func(left int) int64 {
 		backlog = left
 		return permit()
 	})

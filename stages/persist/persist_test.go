@@ -555,7 +555,7 @@ type discard struct{}
 func (discard) Acknowledge(Ack) error { return nil }
 func (discard) Reread(Rereadings)     {}
 
-// What a checkpoint keeps can be read back, from segments that were purged else; what it does not keep goes.
+// The entries from FirstKept on can be read back, from segments that were purged else; older ones go.
 func TestReread(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := start(t, t.Context(), fault.New(), 4, nil)
@@ -580,10 +580,11 @@ func TestReread(t *testing.T) {
 			r.put(t, large(i, i+1))
 		}
 		for _, c := range []struct{ index, keep, readable uint64 }{{50, 20, 20}, {52, 20, 20}, {60, 61, 61}} {
-			m := Checkpoint{Snapshot: snapshotAt(t, fmt.Sprintf("%d@1", c.index)), Keep: c.keep}
+			m := Checkpoint{Snapshot: snapshotAt(t, fmt.Sprintf("%d@1", c.index))}
 			r.put(t, m)
 			synctest.Wait()
-			if err := r.stage.WAL.Purge(1); err != nil {
+			r.stage.FirstKept = func() uint64 { return c.keep }
+			if err := r.stage.purgeSegments(nil); err != nil {
 				t.Fatal(err)
 			}
 			for next := c.readable; next <= 60; {

@@ -3,6 +3,7 @@ package replicate
 import (
 	"encoding/binary"
 	"fmt"
+	"io/fs"
 	"slices"
 	"testing"
 
@@ -37,7 +38,7 @@ type member struct {
 	wants      bool
 	checkpoint *raftpb.Snapshot
 	reread     *Reread // asked of the disk
-	keep       uint64  // as the last checkpoint said
+	keep       uint64  // the first entry that the disk must keep
 	spent      uint64  // the last offer that has ended
 	stalled    bool    // the disk acknowledges nothing
 	slow       bool    // the state machine acknowledges nothing
@@ -143,11 +144,13 @@ func (m *member) turn(c *cluster) {
 	m.wants = m.wants || o.wantSnapshot
 	m.losses += int(o.losses)
 	if o.checkpoint != nil {
-		if o.checkpoint.Keep < m.keep {
-			m.t.Fatalf("member %d: keep %d after %d", m.c.set.ID, o.checkpoint.Keep, m.keep)
-		}
-		m.checkpoint, m.keep = o.checkpoint.Snapshot, o.checkpoint.Keep
+		m.checkpoint = o.checkpoint.Snapshot
 	}
+	keep := m.c.log.past.index + 1
+	if keep < m.keep {
+		m.t.Fatalf("member %d: keep %d after %d", m.c.set.ID, keep, m.keep)
+	}
+	m.keep = keep
 	m.spent = max(m.spent, o.spent)
 	if o.unreadable != nil {
 		m.t.Fatalf("member %d: %v", m.c.set.ID, o.unreadable)
@@ -155,6 +158,9 @@ func (m *member) turn(c *cluster) {
 	if o.reread != nil {
 		if m.reread != nil {
 			m.t.Fatalf("member %d: a second Reread is out", m.c.set.ID)
+		}
+		if o.reread.First < m.keep {
+			m.t.Fatalf("member %d: asks for entry %d, keeps %d", m.c.set.ID, o.reread.First, m.keep)
 		}
 		m.reread = o.reread
 	}
@@ -226,7 +232,12 @@ func (m *member) read(c *cluster) {
 	r := m.reread
 	m.reread = nil
 	c.rereads++
-	if r.First < m.keep || r.First <= m.base || r.Last > m.base+uint64(len(m.disk)) || r.Terms[0].Index > r.First {
+	if r.First < m.keep { // given up and purged since the request
+		m.c.reread(Rereadings{Err: fs.ErrNotExist})
+		m.turn(c)
+		return
+	}
+	if r.First <= m.base || r.Last > m.base+uint64(len(m.disk)) || r.Terms[0].Index > r.First {
 		m.t.Fatalf("member %d: asks for entries %d to %d, keeps %d, has (%d, %d]", m.c.set.ID, r.First, r.Last, m.keep,
 			m.base, m.base+uint64(len(m.disk)))
 	}

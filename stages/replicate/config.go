@@ -29,7 +29,6 @@ type Settings struct {
 	ElectionTicks       int    // (10) election timeout ÷ heartbeat interval
 	CatchUpEntries      uint64 // (5000) applied entries that stay in the log, --snapshot-catchup-entries
 	LogBytesMax         int64  // (64 MiB) of entries in memory, as far as they are applied, --raft-log-bytes
-	PastBytesMax        int64  // (4 GiB) of older entries that segments keep for followers
 	AppendBytesMax      int64  // (64 MiB) waiting for the disk, above which a follower drops MsgApp
 	ApplyBytesMax       int64  // (no limit) committed but not applied, above which it does so too
 	UnsyncedBytesMax    int64  // (none) applied before this member has synced them, --raft-unsynced-bytes
@@ -37,7 +36,12 @@ type Settings struct {
 	UncommittedBytesMax uint64 // (256 MiB) raft's own backstop above propose's --raft-uncommitted-bytes
 	PersistCredits      int    // (2) Appends handed over and not acknowledged
 	ApplyCredits        int    // (2) Batches and Installs handed over and not acknowledged
+
+	Retention Retention // Config.Retention replaces it at each tick
 }
+
+// catchUpEntriesDefault is also the lowest CatchUpEntries with which the WAL keeps more for a member that lags.
+const catchUpEntriesDefault = 5000
 
 const (
 	heartbeatTicks      = 1
@@ -67,11 +71,11 @@ func (s Settings) withDefaults() Settings {
 	orInt(&s.PersistCredits, 2)
 	orInt(&s.ApplyCredits, 2)
 	orInt64(&s.LogBytesMax, 64<<20)
-	orInt64(&s.PastBytesMax, 4<<30)
+	orInt64(&s.Retention.SnapshotBytes, 64<<20)
 	orInt64(&s.AppendBytesMax, 64<<20)
 	orInt64(&s.BacklogBytes, 64<<20)
 	if s.CatchUpEntries == 0 {
-		s.CatchUpEntries = 5000
+		s.CatchUpEntries = catchUpEntriesDefault
 	}
 	if s.UncommittedBytesMax == 0 {
 		s.UncommittedBytesMax = 256 << 20
@@ -153,6 +157,8 @@ type Config struct {
 	// Stored, if set, is called with Stage.Stored in every turn, before the turn's entries go to apply. It must not
 	// block. With UnsyncedBytesMax, nothing that apply has done beyond that index may reach the disk.
 	Stored func(index uint64)
+	// Retention, if set, is called at the start and at each tick. It must not block.
+	Retention func() Retention
 	// HonoursTerms reports whether Peers can send the member a MsgProp with a term. Peers must return such a message as
 	// unsent rather than give it to a process that ignores the term. It must not block. With nil, nothing is Lost.
 	HonoursTerms func(id uint64) bool

@@ -78,12 +78,14 @@ type core struct {
 	wantedFor   int                  // ticks until that no longer counts, 0 when none is
 	reading     bool                 // a Reread is out
 	readFor     uint64               // for which follower the last one was
+	readFirst   uint64               // from which entry
 	forgetAfter int                  // ticks until a leader may be forgotten again
 
 	trackerConfig tracker.Config // conf, as status reports it
 
 	poll     poll
 	losses   losses
+	outage   outage
 	backoff  backoff
 	bootTerm uint64
 
@@ -165,7 +167,6 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	if err != nil {
 		return nil, err
 	}
-	lg.past.pieceBytes = set.PastBytesMax / piecesMax
 	c := &core{set: set, log: lg, sending: make(map[uint64]*transfer), heardAt: make(map[uint64]int)}
 	c.check, c.respondedAt = func(Change) (bool, error) { return false, nil }, make(map[uint64]uint64)
 	c.sentAppends = make(map[uint64]*sentAppends)
@@ -295,6 +296,7 @@ func (c *core) tick(now, every int64) {
 	c.payDebt(c.allowanceBytes())
 	c.applyWait.tick(c.log)
 	c.watchTransfers()
+	c.watchOutage()
 	c.pauseSilentFollowers()
 	c.closeWindow()
 	c.wantedFor = max(c.wantedFor-1, 0)
@@ -381,11 +383,11 @@ func (c *core) respond(msgs []*raftpb.Message) {
 }
 
 // cut shortens the log. Every member keeps the newest CatchUpEntries in memory, up to logBytesMax, because it may have
-// to send them as a future leader, and its segments may be purged by then. Older entries stay readable from the
-// segments while a follower needs them.
+// to send them as a future leader, and its segments may be purged by then. Older entries join the past.
 func (c *core) cut() {
+	c.log.past.pieceBytes = max(c.set.Retention.SnapshotBytes/piecesMax, 1)
 	c.log.cut(c.log.cutIndex(c.set.CatchUpEntries, c.logBytesMax()))
-	c.log.past.forget(c.needed(), c.set.PastBytesMax)
+	c.trimPast()
 	c.cutAt = c.log.applied
 }
 

@@ -41,10 +41,18 @@
 // # The log
 //
 // An entry is in memory from the moment that its Ready is taken. After every 100 applied entries, the log is cut to the
-// newest CatchUpEntries, or to LogBytesMax if that is less, but never above the applied or the synced index. Up to
-// PastBytesMax of older entries stay in the WAL for a follower that lags by at most CatchUpEntries, or that will need
-// them after its snapshot. They are read back a few MiB at a time when Raft asks for them. A new member therefore needs
-// only one snapshot, however much is written meanwhile.
+// newest CatchUpEntries, or to LogBytesMax if that is less, but never above the applied or the synced index. Older
+// entries, the past, stay in the WAL. They are read back a few MiB at a time when Raft asks for them. Within the bounds
+// of Retention, these are kept:
+//
+//   - On every member, what the WAL keeps anyway, so that a change of leader loses nothing.
+//   - While the volume has room, also what a follower lacks, and on every member what was written since a voter went
+//     down. Both rules end where a snapshot is cheaper. They do not apply if CatchUpEntries is below its default.
+//   - On the leader, what a follower lacks that lags by at most CatchUpEntries, or will need after its snapshot, up to
+//     four times the cost of a snapshot. A new member therefore needs only one.
+//
+// After CatchUpEntries, a member with an empty log always gets a snapshot. After a restart, the past begins at the
+// newest local snapshot: an upgrade, a repair or a forced start may have changed the database without an entry.
 //
 // A follower forgets a leader whose process has died, at most once per election timeout. Only Raft's election timeouts
 // are random.

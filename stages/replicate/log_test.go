@@ -48,7 +48,7 @@ func TestLog(t *testing.T) {
 	}
 	l.cut(107)
 	check("cut from memory", 101, 120, 13*size, 10*size)
-	l.past.forget(108, 1<<30)
+	l.past.forget(108, 0)
 	check("cut", 108, 120, 13*size, 10*size)
 	if held[0] == nil || held[0].GetIndex() != 104 {
 		t.Error("a cut clears what was handed out")

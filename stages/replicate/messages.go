@@ -25,11 +25,9 @@ type PersistAck struct {
 	CheckpointIndex uint64
 }
 
-// Checkpoint is a disk snapshot: the database is durable up to its index. Entries from Keep on must stay readable all
-// the same: followers may need them. Keep never falls.
+// Checkpoint is a disk snapshot: the database is durable up to its index.
 type Checkpoint struct {
 	Snapshot *raftpb.Snapshot
-	Keep     uint64
 }
 
 // Reread asks for entries that were cut from memory: those from First to Last, as many as have no more than BytesMax

@@ -9,14 +9,14 @@ import (
 	"sluice/stages/wire"
 )
 
-// past is the part of the log that memory has given up while the segments still hold it: persist releases none of
-// them that has an entry above index (Checkpoint.Keep). A follower that needs it is sent what the reader brings, one
+// past is the part of the log that memory has given up while the segments still hold it: persist purges none of
+// them that has an entry above index (Stage.FirstKept). A follower that needs it is sent what the reader brings, one
 // window at a time; all that is here of the rest is terms, for matching, and sizes, for the bound.
 //
 // It ends where the log in memory begins. Everything in it is applied and synced, and never overwritten; the
 // segments may hold other entries of the same indexes, of deposed leaders, from which the terms tell it.
 type past struct {
-	pieceBytes int64 // fixed: what is forgotten at once, at least
+	pieceBytes int64 // what is forgotten at once, at least
 
 	index, term uint64 // of the entry before the first one
 	runs        []wire.TermRun
@@ -36,8 +36,8 @@ type piece struct {
 	bytes      int64
 }
 
-// piecesMax is how many pieces the past has, about, when it is as large as it may be.
-const piecesMax = 1 << 16
+// piecesMax is how many pieces the past has, about, when it is as large as a snapshot.
+const piecesMax = 1 << 12
 
 // begin makes the past empty: the log begins behind (index, term).
 func (p *past) begin(index, term uint64) {
@@ -45,7 +45,7 @@ func (p *past) begin(index, term uint64) {
 	*p = past{pieceBytes: p.pieceBytes, index: index, term: term, runs: p.runs[:0], pieces: p.pieces[:0], missed: p.missed}
 }
 
-// add takes over the entry that follows.
+// add takes over the entry that follows. Entry 1 is a piece by itself, because only an empty log lacks it.
 func (p *past) add(e *raftpb.Entry) {
 	term := e.GetTerm()
 	if n := len(p.runs); n == 0 || p.runs[n-1].Term != term {
@@ -53,17 +53,17 @@ func (p *past) add(e *raftpb.Entry) {
 	}
 	n := entryBytes(e)
 	p.bytes += n
-	if i := len(p.pieces) - 1; i >= 0 && p.pieces[i].bytes < p.pieceBytes {
+	if i := len(p.pieces) - 1; i >= 0 && p.pieces[i].last > 1 && p.pieces[i].bytes < p.pieceBytes {
 		p.pieces[i] = piece{e.GetIndex(), term, p.pieces[i].bytes + n}
 		return
 	}
 	p.pieces = append(p.pieces, piece{e.GetIndex(), term, n})
 }
 
-// forget gives up what lies below the entry at first, piece by piece, and the oldest pieces beyond bytesMax.
+// forget gives up the oldest pieces below the entry at first, until no more than bytesMax are left.
 func (p *past) forget(first uint64, bytesMax int64) {
 	n := 0
-	for ; n < len(p.pieces) && (p.pieces[n].last < first || p.bytes > bytesMax); n++ {
+	for ; n < len(p.pieces) && p.pieces[n].last < first && p.bytes > bytesMax; n++ {
 		p.index, p.term = p.pieces[n].last, p.pieces[n].term
 		p.bytes -= p.pieces[n].bytes
 	}

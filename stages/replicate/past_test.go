@@ -11,7 +11,7 @@ import (
 )
 
 // tiny keeps nearly nothing in memory.
-func tiny(s *Settings) { s.LogBytesMax, s.PastBytesMax = 20*size, 8<<20 }
+func tiny(s *Settings) { s.LogBytesMax, s.Retention.SnapshotBytes = 20*size, 2<<20 }
 
 // others are the members that do not lead.
 func (c *cluster) others(l *member) (list []*member) {
@@ -39,7 +39,7 @@ func (c *cluster) bounded(l *member) {
 	if l.c.log.bytes > bound || p.windowBytes > bound {
 		c.t.Fatalf("%d bytes in the log and %d in the window, above the bound of %d", l.c.log.bytes, p.windowBytes, bound)
 	}
-	if int64(len(p.pieces)) > p.bytes/p.pieceBytes+1 || len(p.runs) > 3 {
+	if int64(len(p.pieces)) > p.bytes/max(p.pieceBytes, 1)+2 || len(p.runs) > 3 {
 		c.t.Fatalf("%d pieces and %d terms for %d bytes", len(p.pieces), len(p.runs), p.bytes)
 	}
 }
@@ -147,7 +147,7 @@ func TestFollowersShareTheReader(t *testing.T) {
 	gone, early, late := o[0], o[1], o[2]
 	c.isolate(gone.c.set.ID)
 	c.write(l, 300)
-	l.c.log.past.forget(200, 1<<30)
+	l.c.log.past.forget(200, 0)
 	c.isolate(early.c.set.ID)
 	c.write(l, 300)
 	c.heal()
@@ -168,7 +168,7 @@ func TestFollowersShareTheReader(t *testing.T) {
 	if l.wants {
 		t.Error("a snapshot is wanted by one that can be served without")
 	}
-	l.c.log.past.forget(l.c.log.index, 1<<30) // as if gone had been away for longer
+	l.c.log.past.forget(l.c.log.index, 0) // as if gone had been away for longer
 	c.isolate(late.c.set.ID)
 	c.write(l, 100)
 	c.heal()
@@ -213,10 +213,10 @@ func TestUnreadablePastIsGivenUp(t *testing.T) {
 	}
 }
 
-// Segments are not kept without end: the oldest go when a follower needs more than PastBytesMax.
+// Segments are not kept without end: the oldest go when a follower needs more than a few snapshots would cost.
 func TestPastIsBounded(t *testing.T) {
 	const bound = 1000 * size
-	c := newCluster(t, 3, func(s *Settings) { tiny(s); s.PastBytesMax = bound })
+	c := newCluster(t, 3, func(s *Settings) { tiny(s); s.Retention.SnapshotBytes = bound / transferFactor })
 	l := c.elect()
 	c.isolate(c.others(l)[0].c.set.ID)
 	most := int64(0)
@@ -273,11 +273,11 @@ func TestPast(t *testing.T) {
 	if es, err := l.Entries(22, 41, 0); err != nil || len(es) != 1 {
 		t.Errorf("%d entries, %v", len(es), err)
 	}
-	l.past.forget(25, 1<<30)
+	l.past.forget(25, 0)
 	if f, _ := l.FirstIndex(); f != 11 { // the piece is not full: forgotten with what follows
 		t.Errorf("first index %d", f)
 	}
-	l.past.forget(31, 1<<30)
+	l.past.forget(31, 0)
 	if f, _ := l.FirstIndex(); f != 31 || l.past.holds(22) || l.past.bytes != 0 {
 		t.Errorf("first index %d, %d bytes", f, l.past.bytes)
 	}
@@ -334,7 +334,7 @@ func TestOfferEndsWithItsConfiguration(t *testing.T) {
 // A member that is short of space purges its segments, so it cannot rely on them for the catch-up entries.
 func TestNewLeaderSendsTheCatchUpEntriesFromMemory(t *testing.T) {
 	const entries, dataBytes = 300, 32 << 10
-	c := newCluster(t, 3, func(s *Settings) { s.CatchUpEntries, s.LogBytesMax, s.PastBytesMax = 5000, 64<<20, 1<<30 })
+	c := newCluster(t, 3, func(s *Settings) { s.CatchUpEntries, s.LogBytesMax = 5000, 64<<20 })
 	old := c.elect()
 	next, behind := c.others(old)[0], c.others(old)[1]
 	c.isolate(behind.c.set.ID)

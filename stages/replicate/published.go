@@ -21,6 +21,7 @@ type published struct {
 	fresh     atomic.Bool                   // no freeze since leadership was last confirmed
 	index     atomic.Uint64                 // first index in the log
 	last      atomic.Uint64
+	kept      atomic.Uint64 // first index in the past
 
 	extraTimeouts atomic.Int64 // by which the backoff exceeded one election timeout at the last tick
 	needsDisk     atomic.Bool  // at the last tick
@@ -42,6 +43,7 @@ func (p *published) update(c *core) {
 	p.fresh.Store(!c.frozen)
 	p.index.Store(c.log.index + 1)
 	p.last.Store(c.log.last())
+	p.kept.Store(c.log.past.index + 1)
 	was := p.standing.Load()
 	if *was == c.standing {
 		return
@@ -83,6 +85,9 @@ func (s *Stage) NeedsDisk() bool { return s.published.needsDisk.Load() }
 
 // Log returns the first and last index of the in-memory log.
 func (s *Stage) Log() (first, last uint64) { return s.published.index.Load(), s.published.last.Load() }
+
+// FirstKept returns the first entry that must stay readable in the WAL for other members. It never falls.
+func (s *Stage) FirstKept() uint64 { return s.published.kept.Load() }
 
 // Standing returns who leads in which term.
 func (s *Stage) Standing() Standing { return *s.published.standing.Load() }

@@ -291,7 +291,7 @@ func (c *core) flush() {
 	c.appends = shift(c.appends, n)
 	c.credits.persist -= n
 	if len(c.appends) == 0 && c.checkpoint != nil && c.checkpoints == 0 {
-		c.out.checkpoint = &Checkpoint{Snapshot: c.checkpoint, Keep: c.log.past.index + 1}
+		c.out.checkpoint = &Checkpoint{Snapshot: c.checkpoint}
 		c.checkpoint, c.checkpoints = nil, 1
 	}
 	n = max(min(len(c.work), c.credits.apply), 0)

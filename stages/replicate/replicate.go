@@ -413,6 +413,7 @@ func (s *Stage) turnIntake() (n int, closed bool) {
 func (s *Stage) turnTick() int {
 	ticked, _ := s.ticks.Receiver().TryReceive(s.ticked[:0])
 	if len(ticked) > 0 {
+		s.readRetention()
 		s.core.tick(s.clock(), int64(s.cfg.Tick))
 		status := s.core.status()
 		s.published.status.Store(status)
@@ -422,6 +423,12 @@ func (s *Stage) turnTick() int {
 	}
 	s.ticked = ticked
 	return len(ticked)
+}
+
+func (s *Stage) readRetention() {
+	if s.cfg.Retention != nil {
+		s.core.set.Retention = s.cfg.Retention()
+	}
 }
 
 // finish drains raft and delivers what the turn gave. depth is the number of inputs of the turn.

@@ -25,7 +25,7 @@ func (c *core) seek() {
 	if id == 0 {
 		return
 	}
-	c.reading, c.readFor = true, id
+	c.reading, c.readFor, c.readFirst = true, id, first
 	last := c.log.index
 	c.out.reread = &Reread{
 		First: first, Last: last, Terms: c.log.past.terms(first, last), BytesMax: min(rereadBytesMax, c.set.LogBytesMax),
@@ -53,7 +53,7 @@ func (c *core) nextBehind() (id, first uint64) {
 // reread takes the reader's answer. What cannot be read is given up: whoever needs it is sent a snapshot.
 func (c *core) reread(r Rereadings) {
 	c.reading = false
-	if r.Err != nil {
+	if r.Err != nil && c.readFirst > c.log.past.index { // entries that were given up meanwhile may be purged
 		c.log.past.forget(math.MaxUint64, 0)
 		c.out.unreadable = r.Err
 		return
@@ -114,37 +114,4 @@ func (c *core) closeWindow() {
 	if !wanted || !c.leads() {
 		c.log.past.close()
 	}
-}
-
-// needed returns the first index that the segments must keep for a follower: of what one has not got yet, or of what
-// comes behind a snapshot that is on its way, offered or wanted. A member that is behind by more than CatchUpEntries
-// is sent a snapshot, and until it has caught up with that there is no such limit.
-func (c *core) needed() uint64 {
-	if !c.standing.Leading || c.single {
-		return math.MaxUint64
-	}
-	need, floor := uint64(math.MaxUint64), c.log.past.index
-	c.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		switch {
-		case id == c.set.ID:
-		case pr.State == tracker.StateSnapshot:
-			if pr.PendingSnapshot >= floor && c.sending[id] != nil {
-				need = min(need, pr.PendingSnapshot+1)
-			}
-		case pr.Match >= floor:
-			need = min(need, pr.Match+1)
-		case pr.Next > floor: // on probation: its answer will tell
-			need = min(need, pr.Next)
-		}
-	})
-	if applied, catchUp := c.log.applied, c.set.CatchUpEntries; len(c.sending) == 0 && applied > catchUp {
-		need = max(need, applied-catchUp+1)
-	}
-	if at := c.log.offer.GetMetadata().GetIndex(); at != 0 {
-		need = min(need, at+1)
-	}
-	if c.wantedFor > 0 {
-		need = min(need, c.wantedAt+1)
-	}
-	return need
 }

@@ -6,6 +6,7 @@ import "sluice/mailbox"
 // whenever there is input. A simulator makes the same calls itself, from one goroutine.
 func (s *Stage) Begin() (err error) {
 	defer catch(&err)
+	s.readRetention()
 	return s.finish(0, s.begin())
 }
 

@@ -27,6 +27,7 @@
 //   - Messages follow the durability rules of package replicate. No follower rejects an entry that it has acknowledged.
 //   - A member that does not advance is sent at most three times the entries that it lacks, and once more for each
 //     MsgAppResp, silence or connection failure. Beyond that, one entry may be repeated per tick. Reads add nothing.
+//   - Whatever log a member keeps for the others can be read back after a purge.
 //   - No read is stale, no request is applied twice, and no refused request is applied.
 //   - A watch response has exactly the model's events up to the revision in its header, with their previous values.
 //   - No lease ends within its TTL of an acknowledged renewal, and its keys are deleted in one revision.

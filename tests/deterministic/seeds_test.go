@@ -42,6 +42,7 @@ func newRunner(t *testing.T) *runner {
 func (r *runner) run(seed uint64) (traceHash uint64, err error) {
 	return r.runWith(seed, func(s *simulation) error {
 		s.base.PeerBytes, s.base.ApplyBytes = backlogBytes(seed), 4*backlogBytes(seed)
+		s.requireReadableLogs()
 		return s.run()
 	})
 }
@@ -80,8 +81,9 @@ func TestClusterStaysSafeAndRecovers(t *testing.T) {
 	}
 	c := r.counts
 	dropped := int(metrics.Value(r.metrics.Own.AppendsDropped))
-	t.Logf("%+v, dropped appends: %d", c, dropped)
-	rarest := min(dropped, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs,
+	reread := int(metrics.Value(r.metrics.Own.RaftRereadBytes))
+	t.Logf("%+v, dropped appends: %d, bytes read back: %d", c, dropped, reread)
+	rarest := min(dropped, reread, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs,
 		c.retries, c.repeats, c.strictChanges, c.denials, c.events, c.notifications, c.resumptions, c.compacted, c.renewals, c.expiries,
 		c.backups, c.repliesAhead, c.crashesAhead)
 	if !t.Failed() && *seeds >= 100 && rarest == 0 {

@@ -133,8 +133,9 @@ func (s *simulation) draw() {
 
 	c.Heartbeat, c.Election, c.PreVote = heartbeat, election, s.chance(0.7)
 	c.Version, c.LearnersMax, c.WarningDuration = members.Version{Major: 3, Minor: 7}, 1000, time.Hour
-	c.MappingBytes, c.TrailBytes, c.WALsMax, c.SnapshotsMax = 64<<20, 1, 1, 1
-	c.SnapshotCount, c.CatchUpEntries = pick[uint64](rng, 4, 15, 1000), pick[uint64](rng, 1, 5, 1000)
+	c.MappingBytes, c.TrailBytes, c.SnapshotsMax = 64<<20, 1, 1
+	c.SnapshotCount, c.CatchUpEntries = pick[uint64](rng, 4, 15, 1000), pick[uint64](rng, 1, 5, 1000, 5000)
+	c.WALsMax, c.GuardVolumes = pick[uint](rng, 1, 3), s.chance(0.5) // with 5,000, both extend the log that is kept
 	c.SegmentBytes, c.LogBytes = pick[int64](rng, 2<<10, 16<<10), pick[int64](rng, 512, 0)
 	c.BatchLimit, c.BufferBytes = pick(rng, 2, 0, 0), pick[int64](rng, 1<<10, 0, 0)
 	c.Mailboxes = runtime.Mailboxes{

@@ -65,8 +65,11 @@ func startTrial(t *testing.T, l load) *trial {
 	}
 	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
 	// The long election timeout keeps a busy machine from failing writes.
-	cluster, err := process.NewCluster(slices.Repeat([]string{need.Sluice(t)}, l.members()), dir, false,
-		fmt.Sprintf("--memory-limit=%dMiB", l.limitMiB), "--enable-pprof", "--election-timeout=4000")
+	flags := []string{fmt.Sprintf("--memory-limit=%dMiB", l.limitMiB), "--enable-pprof", "--election-timeout=4000"}
+	if l.state == catchingUp { // with the default, the longest absences would not end in a snapshot
+		flags = append(flags, "--snapshot-catchup-entries=4999")
+	}
+	cluster, err := process.NewCluster(slices.Repeat([]string{need.Sluice(t)}, l.members()), dir, false, flags...)
 	check(t, err)
 	t.Cleanup(cluster.Kill)
 	check(t, cluster.Start(deadline(t)))

@@ -77,6 +77,9 @@ func Start(ctx context.Context, o Options, l Launch) (*Runner, error) {
 	if o.Search {
 		r.nodesMax = sort.Search(NodesMax, func(n int) bool { return needed(n+1) > free })
 	}
+	if o.runs(NameMemberReturn) { // with the default of 5,000, Sluice would send its log instead of a snapshot
+		l.Flags = slices.Concat([]string{"--snapshot-catchup-entries=4999"}, l.Flags)
+	}
 	l.Flags = slices.Concat([]string{fmt.Sprint("--quota-backend-bytes=", o.quota(r.nodesMax))}, l.Flags)
 	r.launch, r.memoryLimit = l, l.MemoryLimit
 	if err := r.start(ctx); err != nil {

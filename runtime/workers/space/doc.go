@@ -2,6 +2,7 @@
 //
 // Each volume has a reserve. As free space shrinks, these measures apply in turn:
 //
+//   - The log keeps no more than --max-wals for a member that lags, if that would leave no room to copy the database.
 //   - The log ends its segments early, and the member purges them as soon as a snapshot covers them. While a voter
 //     is down, it puts that off for as long as it can.
 //   - At the reserve, the member announces that it is low on space. It keeps working while a quorum has room.

@@ -5,7 +5,7 @@ import (
 	"sluice/stages/persist/wal"
 )
 
-// Log decides when old log segments are given up ahead of their time, because their volume is short of space.
+// Log decides how many old log segments their volume can afford, and when they are given up ahead of their time.
 type Log struct {
 	WAL                   *wal.WAL
 	Snap                  *snap.Dir
@@ -33,10 +33,38 @@ func (s *Volumes) mustYield(v volume, load Load) bool {
 	return v.database && v.free-v.reserve < s.cfg.SegmentBytes && spare < margin && spare+fileBytes(s.cfg.LogDir) >= 0
 }
 
+// Retention returns the bytes of the log that --max-wals keeps anyway, and those for which the volume has room. It
+// never waits for the volume.
+func (l Log) Retention() (kept, room int64) {
+	switch {
+	case l.WALsMax == 0:
+		return unlimited, unlimited
+	case l.Cramped():
+		return 0, 0
+	}
+	segment := l.Volumes.cfg.SegmentBytes
+	full := int64(min(uint64(l.WALsMax-1), uint64(unlimited/segment))) // the newest segment may be empty
+	return full * segment, l.Volumes.retentionRoom.Load()
+}
+
+// roomForRetention returns the size to which the log may grow on its volume v for a member that lags. That leaves the
+// reserve, a copy of the database with the room that it must leave, and as much again for segments that await a purge.
+func (s *Volumes) roomForRetention(v volume, load Load) int64 {
+	room := v.free - v.reserve - 2*logSegmentsMin*s.cfg.SegmentBytes
+	if v.database {
+		room -= load.Database
+	}
+	if room > load.Database+s.cfg.SegmentBytes { // a longer log is of no use, so its files need not be listed
+		return room
+	}
+	return max(room+fileBytes(s.cfg.LogDir), 0)
+}
+
 // CheckpointWanted reports whether an early snapshot would free space.
 func (l Log) CheckpointWanted() bool { return l.Cramped() && l.WAL.Releasable() }
 
-// Reclaim purges ahead of the regular pass, which reports any errors.
+// Reclaim purges ahead of the regular pass, which reports any errors. A follower that needs the purged entries gets a
+// snapshot.
 func (l Log) Reclaim() {
 	if l.Cramped() {
 		_ = l.WAL.Purge(1)

@@ -47,8 +47,9 @@ type Volumes struct {
 	accepted, limit atomic.Int64
 	inFlight        atomic.Int64
 	logRoom         atomic.Int64
-	logMustYield    atomic.Bool // see mustYield
-	found           atomic.Bool // volumes is final
+	retentionRoom   atomic.Int64 // see roomForRetention; 0 without a reserve, because nothing is measured
+	logMustYield    atomic.Bool  // see mustYield
+	found           atomic.Bool  // volumes is final
 }
 
 // New returns the volumes of directories that need not exist yet.
@@ -100,6 +101,7 @@ func (s *Volumes) read() reading {
 		}
 		if v.log {
 			s.logRoom.Store(v.free - v.reserve)
+			s.retentionRoom.Store(s.roomForRetention(*v, r.load))
 			s.logMustYield.Store(s.mustYield(*v, r.load))
 		}
 	}

@@ -9,7 +9,7 @@
 // in one write, followed by at most one fdatasync. Beside it runs Prepare, which keeps the next segment ready
 // and writes zeros ahead of the tail, because overwriting a written block is cheaper to sync than filling a
 // reserved one; zeroChoice says when that is worth the bytes. The two meet in zeroing. A Reader, on a
-// goroutine of its own, gives durable entries back from the segments that are held.
+// goroutine of its own, gives durable entries back from the segments that are not purged.
 //
 // Recover reads a log without modifying it and tells a torn last write from damage to synced records.
 //

@@ -51,7 +51,7 @@ func OpenNewest(c Config, hint Snapshot) (*WAL, Contents, Snapshot, error) {
 // PurgeSlowly is like Purge, but frees each segment in steps, so that the log's syncs do not wait. Between two steps it
 // calls pause with the most segments that are left to remove, and stops if that returns false.
 func (w *WAL) PurgeSlowly(keep uint, pause func(left int) bool) error {
-	return w.PurgeInSteps(keep, func(left int) int64 {
+	return w.PurgeInSteps(keep, 0, func(left int) int64 {
 		if !pause(left) {
 			return 0
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -24,9 +25,10 @@ func (w *WAL) Purge(keep uint) error {
 }
 
 // PurgeInSteps is like Purge, but frees each segment in steps, so that the log's syncs do not wait. permit gets the
-// most segments that are left to remove, and returns the bytes of the next step, or 0 to stop.
-func (w *WAL) PurgeInSteps(keep uint, permit func(left int) (bytes int64)) error {
-	_, err := purge(w.disk, w.dir, suffixSegment, keep, true, w.log, permit)
+// most segments that are left to remove, and returns the bytes of the next step, or 0 to stop. The entries from first
+// on stay readable, unless it is 0.
+func (w *WAL) PurgeInSteps(keep uint, first uint64, permit func(left int) (bytes int64)) error {
+	_, err := purge(w.disk, w.dir, suffixSegment, keep, first, true, w.log, permit)
 	return err
 }
 
@@ -36,11 +38,11 @@ func (w *WAL) PurgeInSteps(keep uint, permit func(left int) (bytes int64)) error
 //
 // Rule: contract/disk-and-peer.md 1.4.
 func Purge(disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger) ([]string, error) {
-	return purge(disk, dir, suffix, keep, locked, log, nil)
+	return purge(disk, dir, suffix, keep, 0, locked, log, nil)
 }
 
 func purge(
-	disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger, permit func(left int) int64,
+	disk FS, dir, suffix string, keep uint, first uint64, locked bool, log *zap.Logger, permit func(left int) int64,
 ) ([]string, error) {
 	if keep == 0 {
 		return nil, nil
@@ -54,6 +56,9 @@ func purge(
 		if stem, ok := strings.CutSuffix(name, suffix); ok && numbered.MatchString(stem) {
 			files = append(files, filepath.Join(dir, name))
 		}
+	}
+	if first != 0 {
+		keep = max(keep, segmentsFrom(files, first))
 	}
 	var removed []string
 	for ; uint(len(files)) > keep; files = files[1:] {
@@ -75,6 +80,17 @@ func purge(
 		removed = append(removed, files[0])
 	}
 	return removed, nil
+}
+
+// segmentsFrom returns how many of the newest segments a Reader needs for the entries from first on.
+func segmentsFrom(paths []string, first uint64) (n uint) {
+	for _, path := range slices.Backward(paths) {
+		n++
+		if _, index, ok := parseSegment(filepath.Base(path)); ok && index <= first {
+			break
+		}
+	}
+	return n
 }
 
 // purgeOne removes a file. The lock is held until it is gone, so that nobody opens the log from it meanwhile.

@@ -56,13 +56,8 @@ type place struct {
 	next uint64
 }
 
-// Reader returns a new reader of w.
+// Reader returns a new reader of w. It also finds the released segments that are not yet purged, and locks none.
 func (w *WAL) Reader() *Reader {
-	return &Reader{disk: w.disk, held: func() []extent { return *w.held.Load() }}
-}
-
-// ReaderWithReleased returns a reader that also finds the released segments that are not yet purged. It locks none.
-func (w *WAL) ReaderWithReleased() *Reader {
 	return &Reader{disk: w.disk, held: func() (all []extent) {
 		held := *w.held.Load()
 		names, _ := w.disk.List(w.dir) // after an error, only the held segments can be read

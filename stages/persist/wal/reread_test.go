@@ -110,8 +110,8 @@ func (x *rereadRun) release() {
 	flush(x.t, x.w, true)
 	x.durable = uint64(len(x.log))
 	x.kept = max(x.kept, x.applied-x.rng.Uint64N(min(x.applied, 100))+1)
-	x.w.Release(x.kept - 1)
-	if err := x.w.Purge(1); err != nil {
+	x.w.Release(x.applied)
+	if err := x.w.PurgeInSteps(1, x.kept, nil); err != nil {
 		x.t.Fatal(err)
 	}
 }

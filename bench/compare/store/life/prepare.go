@@ -14,7 +14,7 @@ import (
 	"sluice/stages/wire"
 )
 
-// paddingEntries is more than either server keeps in its log by default.
+// paddingEntries is more than either server sends a new member from its log by default.
 const paddingEntries = 30_000
 
 // PadLog fills a member's log, so that a new member must receive a snapshot: the log does not hold the keys of a direct

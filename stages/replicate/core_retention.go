@@ -1,0 +1,114 @@
+package replicate
+
+import (
+	"math"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// Retention bounds the entries that stay readable in the WAL after they have left memory.
+type Retention struct {
+	// SnapshotBytes (64 MiB) is the size of a log from which a snapshot is the cheaper way to catch up.
+	SnapshotBytes int64
+	// KeptBytes is how much of the log the WAL keeps anyway.
+	KeptBytes int64
+	// RoomBytes is how much of the log its volume can hold without taking space from anything else.
+	RoomBytes int64
+	// VoterDown says that another voter is not connected.
+	VoterDown bool
+}
+
+const (
+	// transferFactor times SnapshotBytes bounds the log that is kept during a transfer. A follower that falls so far
+	// behind while it takes one snapshot is slower than the writes.
+	transferFactor = 4
+	// returnElections is the number of election timeouts in which a voter that has connected shows how far its log goes.
+	returnElections = 10
+)
+
+// outage is a time in which some voter is down. Only the leader knows what that voter lacks, and may not lead for long.
+type outage struct {
+	first uint64 // the first entry that the voter probably lacks; 0 without an outage
+	ticks int    // until the outage is over, if every voter stays connected
+}
+
+// watchOutage is called once per tick.
+func (c *core) watchOutage() {
+	switch o := &c.outage; {
+	case c.set.Retention.VoterDown:
+		o.ticks = returnElections * c.set.ElectionTicks
+		if o.first == 0 {
+			lagged := c.log.applied - min(c.log.applied, c.set.CatchUpEntries)
+			o.first = max(lagged, c.log.past.index, 1) + 1 // trimPast gives up entry 1 in any case
+		}
+	case o.ticks > 0:
+		o.ticks--
+	default:
+		o.first = 0
+	}
+}
+
+// trimPast gives up the oldest entries of the past; see "The log" in the package comment.
+func (c *core) trimPast() {
+	p, r, needed := &c.log.past, c.set.Retention, c.needed()
+	p.forget(math.MaxUint64, transferFactor*r.SnapshotBytes)
+	if c.single || c.set.CatchUpEntries < catchUpEntriesDefault {
+		p.forget(needed, 0)
+		return
+	}
+	if c.log.applied > c.set.CatchUpEntries { // a member with an empty log gets a snapshot
+		p.forget(min(needed, 2), 0)
+	}
+	p.forget(needed, min(r.SnapshotBytes, max(r.KeptBytes, r.RoomBytes))-c.log.bytes)
+	p.forget(min(needed, c.lacked()), r.KeptBytes-c.log.bytes)
+}
+
+// lacked returns the first entry that some member is known or likely to lack, if the log still has it.
+func (c *core) lacked() uint64 {
+	if c.outage.first > c.log.past.index {
+		return min(c.outage.first, c.lackedByFollowers())
+	}
+	return c.lackedByFollowers()
+}
+
+// lackedByFollowers is lacked by the leader's knowledge. A follower lacks the entries after its snapshot too.
+func (c *core) lackedByFollowers() uint64 {
+	first, floor := uint64(math.MaxUint64), c.log.past.index
+	if !c.standing.Leading {
+		return first
+	}
+	c.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		switch {
+		case id == c.set.ID:
+		case pr.State == tracker.StateSnapshot:
+			if pr.PendingSnapshot >= floor && c.sending[id] != nil {
+				first = min(first, pr.PendingSnapshot+1)
+			}
+		case pr.Match >= floor:
+			first = min(first, pr.Match+1)
+		case pr.Next > floor: // on probation: its answer will tell
+			first = min(first, pr.Next)
+		}
+	})
+	return first
+}
+
+// needed returns the first entry that a leader keeps even if a snapshot would be cheaper: for a follower that lags by
+// at most CatchUpEntries, or to follow a snapshot that is on its way, offered or wanted.
+func (c *core) needed() uint64 {
+	if !c.standing.Leading || c.single {
+		return math.MaxUint64
+	}
+	need := c.lackedByFollowers()
+	if applied, catchUp := c.log.applied, c.set.CatchUpEntries; len(c.sending) == 0 && applied > catchUp {
+		need = max(need, applied-catchUp+1)
+	}
+	if at := c.log.offer.GetMetadata().GetIndex(); at != 0 {
+		need = min(need, at+1)
+	}
+	if c.wantedFor > 0 {
+		need = min(need, c.wantedAt+1)
+	}
+	return need
+}
