@@ -86,6 +86,7 @@ type core struct {
 	poll     poll
 	losses   losses
 	outage   outage
+	pacing   pacing
 	backoff  backoff
 	bootTerm uint64
 
@@ -369,7 +370,7 @@ func (c *core) respond(msgs []*raftpb.Message) {
 			continue
 		case m.GetTo() != c.set.ID:
 			c.noteVote(m, m.GetTo())
-			c.send(m)
+			c.sendResponse(m)
 			continue
 		case m.GetType() == raftpb.MsgStorageAppendResp && m.GetSnapshot() != nil:
 			c.addWork(pendingWork{snapshot: m.GetSnapshot()})

@@ -22,6 +22,7 @@ func (c *core) ready() {
 		c.take(&rd)
 	}
 	c.confStepped, c.asked, c.receivedLast = false, false, 0
+	c.sendDelayed()
 	c.advanceStored()
 	c.trails.commit(c.standing.Term, c.gate.visible(c.commit), c.gate.hides(c.commit), c.aheadOfSync())
 	c.trails.noteHeldBack(c.owesLeader(), c.out.entries > 0)

@@ -44,6 +44,7 @@ func (c *core) receive(m *raftpb.Message) {
 	switch m.GetType() {
 	case raftpb.MsgApp:
 		c.throttle.noteAppend(m)
+		c.pacing.noteAppend(m)
 		if c.dropsAppend(m) {
 			c.out.dropped++
 			return

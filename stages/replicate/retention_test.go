@@ -128,3 +128,30 @@ func TestOnlyAMemberWithAnEmptyLogNeedsASnapshotOfAShortHistory(t *testing.T) {
 		t.Errorf("the log begins at %d; snapshot wanted: %t", first, s.leader.wants)
 	}
 }
+
+func TestFollowerCatchesUpNoFasterThanItApplies(t *testing.T) {
+	const puts, dataBytes, window = 200, 100 << 10, 2 << 20
+	c := newCluster(t, 3, func(s *Settings) { s.AppendBytesMax = window })
+	l := c.elect()
+	f := c.others(l)[0]
+	c.isolate(f.c.set.ID)
+	l.c.peer(PeerInput{Unreachable: f.c.set.ID})
+	for range puts {
+		l.put(c, dataBytes)
+	}
+	c.heal()
+	_, bytes := c.countAppends(f)
+	f.slow = true
+	for i := 0; f.index < l.index; i++ {
+		c.tick(3)
+		if held := f.c.log.unapplied; held > 2*window+2*messageBytesMax || i > puts {
+			t.Fatalf("%d bytes wait for apply, which is at entry %d of %d", held, f.index, l.index)
+		}
+		if len(f.work) > 0 {
+			f.apply(c)
+		}
+	}
+	if *bytes > puts*dataBytes+messageBytesMax {
+		t.Errorf("%d bytes were sent for %d", *bytes, puts*dataBytes)
+	}
+}
