@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -87,6 +88,10 @@ func (m *Corruption) others() []members.Member {
 func (m *Corruption) ownHash(ctx context.Context) (ask.Hash, error) {
 	view := m.cfg.Store.View()
 	defer view.Release()
+	return hashOf(ctx, view)
+}
+
+func hashOf(ctx context.Context, view *apply.View) (ask.Hash, error) {
 	hash, compact, at, err := view.KV.HashKVContext(ctx, 0)
 	return ask.Hash{
 		Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash,
@@ -103,6 +108,36 @@ func (m *Corruption) allHashes(ctx context.Context) (ask.Hash, []peerHash, error
 	return own, m.peerHashes(ctx, m.others(), own.HashRevision, time.Since(began)), nil
 }
 
+// initialHashes is allHashes for a start, which waits no longer than etcd's: the request timeout after its own scan. On
+// a large store the peers need more, so they are asked before that scan. One that fails meanwhile is asked again after
+// it, because it may be starting too.
+func (m *Corruption) initialHashes(ctx context.Context) (ask.Hash, []peerHash, error) {
+	view := m.cfg.Store.View()
+	rev := view.KV.Revision()
+	asking, cancel := context.WithCancel(ctx)
+	defer cancel()
+	scanning, scanned := context.WithCancel(asking)
+	results := make(chan []peerHash, 1)
+	go func() {
+		results <- peercall.FanOut(asking, m.others(), math.MaxInt64, func(ctx context.Context, p members.Member) peerHash {
+			hash, err := m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
+			if err != nil && scanning.Err() == nil {
+				<-scanning.Done()
+				hash, err = m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
+			}
+			return peerHash{id: p.ID, hash: hash, err: err}
+		})
+	}()
+	own, err := hashOf(context.WithoutCancel(ctx), view) // a stop is no failure of the check
+	view.Release()
+	scanned()
+	if err != nil {
+		return own, nil, err
+	}
+	defer time.AfterFunc(m.env.RequestTimeout, cancel).Stop()
+	return own, <-results, nil
+}
+
 // CheckInitial compares hashes at this member's revision before it starts serving. A peer that is unreachable or
 // cannot hash that revision does not prevent the start. Neither does a peer that differs while more members agree
 // with this member than with that peer, unless all were compared and no hash has a majority.
@@ -111,11 +146,10 @@ func (m *Corruption) allHashes(ctx context.Context) (ask.Hash, []peerHash, error
 func (m *Corruption) CheckInitial(ctx context.Context) error {
 	m.env.Log.Info("starting initial corruption check", zap.String("local-member-id", text.Hex(m.env.ID)),
 		zap.Duration("timeout", m.env.RequestTimeout))
-	own, err := m.ownHash(context.WithoutCancel(ctx)) // a stop is no failure of the check
+	own, peers, err := m.initialHashes(ctx)
 	if err != nil {
 		return fmt.Errorf("%s failed to fetch hash: %w", text.Hex(m.env.ID), err)
 	}
-	peers := m.peerHashes(ctx, m.others(), own.HashRevision, 0) // the start waits no longer than etcd's
 	for _, p := range peers {
 		fields := []zap.Field{
 			zap.String("local-member-id", text.Hex(m.env.ID)), zap.Int64("local-member-revision", own.HashRevision),
