@@ -72,6 +72,9 @@ var limitTests = map[string][]string{
 	"Unsent responses of a watch stream": {
 		"stages/watch.StreamQueuesResponsesUpToItsLimits", "stages/watch.SlowStreamDelaysOnlyItself",
 	},
+	"Unsent responses of a watch stream in the gRPC proxy": {
+		"server/proxy.PausedClientCostsNoTrafficAndMissesNothing",
+	},
 	"Unwritten log lines": {"server/logging.BlockedOutput"},
 	"Spans":               {"tracing.Drops", "tracing/otlp.CollectorDown"},
 	"Client connections": {

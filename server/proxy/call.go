@@ -74,6 +74,35 @@ func forwarded(ctx context.Context) metadata.MD {
 	return out
 }
 
+// sharedMetadata returns the part of a call's metadata that a stream for many clients carries, also as a string.
+// Only clients that agree in it may share a stream.
+func sharedMetadata(in metadata.MD) (md metadata.MD, name string) {
+	md = metadata.MD{}
+	for _, key := range []string{
+		rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger, rpctypes.MetadataRequireLeaderKey,
+	} {
+		for _, value := range in.Get(key) {
+			md.Append(key, value)
+			name += key + "=" + value + "\n"
+		}
+	}
+	return md, name
+}
+
+// connFor returns the connection for a method. Streams and waits for a lock may never end, so they must not use up the
+// streams of p.conn. Unlock and Resign go with them, so that their cancellation precedes the client's next request.
+func (p *proxy) connFor(method string) grpc.ClientConnInterface {
+	switch method {
+	case lockpb.Lock_Lock_FullMethodName, lockpb.Lock_Unlock_FullMethodName,
+		electionpb.Election_Campaign_FullMethodName, electionpb.Election_Resign_FullMethodName:
+		return p.lasting
+	}
+	if kind, _, _ := describe(method); kind != "unary" {
+		return p.lasting
+	}
+	return p.conn
+}
+
 // uncontendedMax is a member's default request timeout. The proxy cannot see whether a lock request waits for another
 // client, so it treats one as in flight for this long.
 const uncontendedMax = 7 * time.Second
@@ -90,7 +119,7 @@ func (p *proxy) call(_ any, down grpc.ServerStream) error {
 	if h := p.handlers[method]; h != nil {
 		err = h(down)
 	} else {
-		err = forward(p.conn, method, down)
+		err = forward(p.connFor(method), method, down)
 	}
 	done(status.Code(err))
 	if p.logCalls {
@@ -105,12 +134,14 @@ func (p *proxy) call(_ any, down grpc.ServerStream) error {
 }
 
 // forward carries the request of a call to the cluster, and the responses back. It is for methods with one request.
-func forward(conn *grpc.ClientConn, method string, down grpc.ServerStream) error {
+func forward(conn grpc.ClientConnInterface, method string, down grpc.ServerStream) error {
 	return exchange[message, message](conn, method, down, nil, nil)
 }
 
 // exchange is forward for a request and responses that are changed on their way, by functions that may be nil.
-func exchange[Q, R any](conn *grpc.ClientConn, method string, down grpc.ServerStream, in func(*Q), out func(*R)) error {
+func exchange[Q, R any](
+	conn grpc.ClientConnInterface, method string, down grpc.ServerStream, in func(*Q), out func(*R),
+) error {
 	request := new(Q)
 	if err := down.RecvMsg(request); err != nil {
 		return err

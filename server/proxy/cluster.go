@@ -54,10 +54,10 @@ func checkPair(cert, key string) error {
 	return nil
 }
 
-// connect makes the client of the cluster. It does not wait for a connection.
-func (c *cluster) connect(
+// config describes a client of the cluster. Making one does not wait for a connection.
+func (c *cluster) config(
 	endpoints []string, secure *tlsconfig.Dialer, requestMax int, log *zap.Logger,
-) (*clientv3.Client, error) {
+) clientv3.Config {
 	cfg := clientv3.Config{
 		Endpoints: endpoints, Logger: log.Named("client"),
 		DialKeepAliveTime: c.pingEvery, DialKeepAliveTimeout: c.pingMax, PermitWithoutStream: c.pingIdle,
@@ -74,7 +74,7 @@ func (c *cluster) connect(
 		log.Warn("calls with a password or token will fail", zap.Error(err))
 		cfg.DialOptions = append(cfg.DialOptions, withholdCredentials(err)...)
 	}
-	return clientv3.New(cfg)
+	return cfg
 }
 
 // dialOptions make the proxy find a cluster soon after it is back, and ask another member when one fails with a read.

@@ -155,13 +155,8 @@ func (o *options) connect(log *zap.Logger) (*proxy, *pages, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	client, err := o.cluster.connect(endpoints, secure, o.requestMax, log)
+	p, err := newProxy(o.settings, o.cluster.config(endpoints, secure, o.requestMax, log), log)
 	if err != nil {
-		return nil, nil, err
-	}
-	p, err := newProxy(o.settings, client, log)
-	if err != nil {
-		client.Close()
 		return nil, nil, err
 	}
 	p.meters.registry.MustRegister(o.files.Collector())
@@ -170,7 +165,7 @@ func (o *options) connect(log *zap.Logger) (*proxy, *pages, error) {
 		members.DialTLSContext = secure.DialContext
 	}
 	web := &pages{
-		log: log, cluster: client, secure: secure != nil, meters: p.meters,
+		log: log, cluster: p.client, secure: secure != nil, meters: p.meters,
 		members: &http.Client{Transport: members},
 	}
 	return p, web, nil

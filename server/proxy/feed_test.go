@@ -4,31 +4,30 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 // Live watchers that joined such a feed would get no event until it had read all of its history.
 func TestFeedThatCatchesUpTakesNoOtherWatchers(t *testing.T) {
 	const present = 10
 	p, _ := startProxy(t, startMember(t), nil)
-	f := &feed{hub: p.hub, ctx: t.Context(), established: make(chan struct{}), next: 2}
+	f := &feed{hub: p.hub, upstream: &upstream{}, established: make(chan struct{}), next: 2}
 	p.hub.begun(f, &pb.ResponseHeader{Revision: present}, true)
 	for revision := f.next; revision <= present; revision++ {
-		err := f.pass([]*pb.WatchResponse{{
-			Header: &pb.ResponseHeader{Revision: revision},
-			Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("k"), ModRevision: revision}}},
-		}})
-		if err != nil || f.open() != (revision == present) {
-			t.Fatalf("at revision %d of %d: open is %t, error %v", revision, present, f.open(), err)
+		r := &pb.WatchResponse{Header: &pb.ResponseHeader{Revision: revision}}
+		f.take([]*response{{WatchResponse: r, count: 1, first: revision, last: revision}})
+		if f.open() != (revision == present) {
+			t.Fatalf("at revision %d of %d: open is %t", revision, present, f.open())
 		}
 	}
 }
 
 func TestWatchersDoNotMoveToAFeedThatIsFarBehind(t *testing.T) {
 	for lag, want := range map[int64]int{mergeLagMax: 1, mergeLagMax + 1: 2} {
-		h := &hub{groups: map[string][]*feed{}}
+		h := newHub(t.Context(), nil, "", nil)
 		for _, next := range []int64{2 + lag, 2} {
-			h.groups[""] = append(h.groups[""], &feed{hub: h, ctx: t.Context(), cancel: func() {}, next: next, live: true})
+			u := &upstream{hub: h, cancel: func() {}}
+			f := &feed{hub: h, upstream: u, established: make(chan struct{}), next: next, live: true}
+			h.groups[""] = append(h.groups[""], f)
 		}
 		h.merge(h.groups[""][0])
 		if h.feeds() != want {

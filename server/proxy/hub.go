@@ -13,26 +13,28 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// hub knows all watchers and the feeds that they share.
+// hub knows all watchers, the feeds that they share, and the upstreams that carry those.
 type hub struct {
 	// Fixed.
-	ctx    context.Context // of the feeds
+	ctx    context.Context // of the upstreams
 	client pb.WatchClient
 	keys   namespace
 	meters *meters
 
-	running sync.WaitGroup // feeds, and what they have started
+	running sync.WaitGroup // upstreams, and what they have started
 
-	// mu guards what follows, the feeds and the watchers. Feeds and client streams use them; nobody waits under it.
-	mu     sync.Mutex
-	groups map[string][]*feed
-	header *pb.ResponseHeader // the newest that was seen
+	// mu guards what follows, the upstreams, the feeds and the watchers. Nobody waits under it.
+	mu        sync.Mutex
+	groups    map[string][]*feed
+	upstreams map[route][]*upstream // except broken ones
+	header    *pb.ResponseHeader    // the newest that was seen
+	round     uint64                // number of the last progress request on any upstream
 }
 
-func newHub(ctx context.Context, conn *grpc.ClientConn, keys namespace, m *meters) *hub {
+func newHub(ctx context.Context, conn grpc.ClientConnInterface, keys namespace, m *meters) *hub {
 	return &hub{
 		ctx: ctx, client: pb.NewWatchClient(conn), keys: keys, meters: m,
-		groups: make(map[string][]*feed), header: &pb.ResponseHeader{},
+		groups: make(map[string][]*feed), upstreams: make(map[route][]*upstream), header: &pb.ResponseHeader{},
 	}
 }
 
@@ -46,30 +48,50 @@ func (h *hub) saw(header *pb.ResponseHeader) {
 // the revision that join returns: that of header or, if the feed that w joins is ahead of the member that sent it, a
 // later one.
 func (h *hub) join(w *watcher, r *pb.WatchCreateRequest, header *pb.ResponseHeader) (now int64) {
-	shared := template(r)
-	group := groupOf(shared, w.stream.md)
-	var best *feed
-	for _, f := range h.groups[group] {
-		if !f.open() || !f.serves(w.stream.credentials) {
-			continue
-		}
-		if (r.StartRevision == 0 || f.next <= r.StartRevision) && (best == nil || f.next > best.next) {
-			best = f
-		}
-	}
+	w.request = template(r)
+	w.group = groupOf(w.request, w.stream.md)
 	now, w.start = header.Revision, r.StartRevision
 	if w.start == 0 {
-		if best != nil {
-			now = max(now, best.next-1)
+		for _, f := range h.groups[w.group] {
+			if f.open() && f.serves(w.stream.credentials) {
+				now = max(now, f.next-1)
+			}
 		}
 		w.start = now + 1
 	}
-	if best == nil {
-		best = h.begin(w, group, shared, w.start, w.start == now+1)
-	}
-	best.watchers[w] = struct{}{}
-	w.feed = best
+	h.place(w, now)
 	return now
+}
+
+// place puts w on the newest feed that has not passed its start, or on a new one. The cluster has reached revision now.
+func (h *hub) place(w *watcher, now int64) {
+	var best *feed
+	for _, f := range h.groups[w.group] {
+		// A feed that is not live may be cut off or far behind. It suits only a watcher that needs the same history.
+		suits := f.open() && f.next <= w.start || f.next == w.start && w.start <= now
+		if suits && f.serves(w.stream.credentials) && (best == nil || f.next > best.next) {
+			best = f
+		}
+	}
+	if best != nil {
+		best.add(w)
+		return
+	}
+	f := &feed{
+		hub: h, group: w.group, request: w.request, replay: w.start <= now, established: make(chan struct{}),
+		watchers: make(map[*watcher]struct{}), next: min(w.start, now+1), live: w.start > now, present: now,
+	}
+	h.groups[f.group] = append(h.groups[f.group], f)
+	f.add(w)
+	h.attach(f, retryMin)
+}
+
+func (f *feed) add(w *watcher) {
+	w.feed, w.group, w.request = f, f.group, f.request // one copy for all
+	f.watchers[w] = struct{}{}
+	if _, ok := w.stream.asked[w]; ok {
+		f.wantProgress()
+	}
 }
 
 // groupOf names the feeds for the same events. Those whose clients want to know of a lost leader are apart.
@@ -89,19 +111,6 @@ func credentialsOf(md metadata.MD) string {
 	return fmt.Sprintf("%q %q", md.Get(rpctypes.TokenFieldNameGRPC), md.Get(rpctypes.TokenFieldNameSwagger))
 }
 
-// begin starts a feed for w that stands at next.
-func (h *hub) begin(w *watcher, group string, request *pb.WatchCreateRequest, next int64, live bool) *feed {
-	f := &feed{
-		hub: h, group: group, request: request, ask: make(chan struct{}, 1),
-		owner: w.stream.credentials, established: make(chan struct{}),
-		watchers: make(map[*watcher]struct{}), next: next, live: live,
-	}
-	f.ctx, f.cancel = context.WithCancel(h.ctx)
-	h.groups[group] = append(h.groups[group], f)
-	h.running.Go(f.run)
-	return f
-}
-
 // leave takes w from its feed, which ends with its last watcher.
 func (h *hub) leave(w *watcher) {
 	f := w.feed
@@ -117,21 +126,11 @@ func (h *hub) leave(w *watcher) {
 
 // drop ends a feed without watchers.
 func (h *hub) drop(f *feed) {
-	f.cancel()
+	h.detach(f)
+	f.establish()
 	h.groups[f.group] = slices.DeleteFunc(h.groups[f.group], func(o *feed) bool { return o == f })
 	if len(h.groups[f.group]) == 0 {
 		delete(h.groups, f.group)
-	}
-}
-
-// part gives w a feed of its own, that stands where the shared one does.
-func (h *hub) part(w *watcher) {
-	f := w.feed
-	h.leave(w)
-	w.feed = h.begin(w, f.group, f.request, max(w.start, f.next), false)
-	w.feed.watchers[w] = struct{}{}
-	if _, ok := w.stream.asked[w]; ok {
-		w.stream.askFor(w)
 	}
 }
 
@@ -142,16 +141,13 @@ func (h *hub) merge(f *feed) {
 		return
 	}
 	for _, o := range h.groups[f.group] {
-		if o == f || !o.open() || o.next > f.next || f.next-o.next > mergeLagMax ||
+		if o == f || !o.open() || o.next > f.next || f.next-o.next > mergeLagMax || o.replay && !f.replay ||
 			!o.public && (f.public || f.owner != o.owner) {
 			continue
 		}
 		for w := range f.watchers {
-			w.feed, w.start = o, max(w.start, f.next)
-			o.watchers[w] = struct{}{}
-			if _, ok := w.stream.asked[w]; ok {
-				w.stream.askFor(w)
-			}
+			w.start = max(w.start, f.next)
+			o.add(w)
 		}
 		clear(f.watchers)
 		h.drop(f)
@@ -171,34 +167,16 @@ func (h *hub) sharing() (n int) {
 	return n
 }
 
-// resume returns the request with which f begins or goes on, and the metadata of one of its clients: a new token is as
-// good as that of the client for which it began.
-func (h *hub) resume(f *feed) (*pb.WatchCreateRequest, metadata.MD) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	request := proto.CloneOf(f.request)
-	request.StartRevision = f.next
-	for w := range f.watchers {
-		f.owner = w.stream.credentials
-		return request, w.stream.md
-	}
-	return request, nil
-}
-
 // begun notes that a member, which is at the revision of header, watches for f. Unless the watch is public, the member
 // checks the permission of f.owner for as long as it lasts, and other clients need their own.
 func (h *hub) begun(f *feed, header *pb.ResponseHeader, public bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	select {
-	case <-f.established:
-	default:
-		close(f.established)
-	}
+	f.establish()
 	f.public, f.present = public, header.Revision
 	for w := range f.watchers {
 		if !f.serves(w.stream.credentials) {
-			h.part(w)
+			w.start = max(w.start, f.next)
+			h.leave(w)
+			h.place(w, header.Revision)
 		} else if _, ok := w.stream.asked[w]; ok {
 			f.wantProgress()
 		}
@@ -209,17 +187,8 @@ func (h *hub) begun(f *feed, header *pb.ResponseHeader, public bool) {
 	}
 }
 
-// lost notes that f is cut off from the cluster.
-func (h *hub) lost(f *feed) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	f.live, f.unanswered = false, 0
-}
-
 // endFeed ends the streams of all clients of f, who begin again themselves.
 func (h *hub) endFeed(f *feed, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	for w := range f.watchers {
 		w.stream.end(err)
 	}

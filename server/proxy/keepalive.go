@@ -9,7 +9,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -71,7 +70,7 @@ type keeper struct {
 	err     error // why the call ends once answers is drained
 }
 
-func newPulses(ctx context.Context, conn *grpc.ClientConn) *pulses {
+func newPulses(ctx context.Context, conn grpc.ClientConnInterface) *pulses {
 	return &pulses{ctx: ctx, client: pb.NewLeaseClient(conn), known: make(map[string]*pulse)}
 }
 
@@ -124,16 +123,8 @@ func (p *proxy) keepAlive(down grpc.ServerStream) error {
 
 // enter finds or begins the stream for a client's call.
 func (p *pulses) enter(call context.Context) *pulse {
-	md, name := metadata.MD{}, ""
 	in, _ := metadata.FromIncomingContext(call)
-	for _, key := range []string{
-		rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger, rpctypes.MetadataRequireLeaderKey,
-	} {
-		for _, value := range in.Get(key) {
-			md.Append(key, value)
-			name += key + "=" + value + "\n"
-		}
-	}
+	md, name := sharedMetadata(in)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.known[name]

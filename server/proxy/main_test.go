@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,12 @@ const patience = wait.Limit
 // startMember starts a cluster of one member, until the test ends, and returns its address.
 func startMember(t testing.TB) (address string) {
 	t.Helper()
+	return startMemberWith(t, rpc.Config{})
+}
+
+func startMemberWith(t testing.TB, cfg rpc.Config) (address string) {
+	t.Helper()
+	cfg.ServerVersion, cfg.BcryptCost, cfg.LearnersMax = "3.7.3", 4, 1
 	member, err := runtime.New(context.Background(), runtime.Config{
 		Name: "m1", DataDir: filepath.Join(t.TempDir(), "data"), InitialCluster: "m1=http://127.0.0.1:2",
 		AdvertiseClientURLs: []string{"http://127.0.0.1:1"}, AdvertisePeerURLs: []string{"http://127.0.0.1:2"},
@@ -54,7 +61,7 @@ func startMember(t testing.TB) (address string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, ended := rpc.New(rpc.Config{ServerVersion: "3.7.3", BcryptCost: 4, LearnersMax: 1}, member), make(chan error, 1)
+	server, ended := rpc.New(cfg, member), make(chan error, 1)
 	metrics := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, "member's "+r.URL.RequestURI()) })
 	go func() { ended <- server.Serve(context.Background(), endpoints, metrics) }()
 	t.Cleanup(func() {
@@ -195,6 +202,14 @@ type relay struct {
 	address string
 	mu      sync.Mutex
 	conns   []net.Conn
+	bytes   byteCounter // in both directions
+}
+
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
 }
 
 func startRelay(t testing.TB, to string) *relay {
@@ -221,7 +236,7 @@ func startRelay(t testing.TB, to string) *relay {
 			r.mu.Unlock()
 			for _, way := range [][2]net.Conn{{c, s}, {s, c}} {
 				running.Go(func() {
-					io.Copy(way[0], way[1])
+					io.Copy(way[0], io.TeeReader(way[1], &r.bytes))
 					c.Close()
 					s.Close()
 				})

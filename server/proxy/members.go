@@ -148,6 +148,8 @@ func (p *proxy) syncEndpoints() {
 			continue
 		}
 		if now := p.client.Endpoints(); !slices.Equal(known, now) {
+			p.lasting.setEndpoints(now)
+			p.renewals.setEndpoints(now)
 			p.log.Info("endpoints of the cluster have changed", zap.Strings("endpoints", now))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	clientns "go.etcd.io/etcd/client/v3/namespace"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
@@ -37,6 +38,22 @@ func (n namespace) stripKV(kv *mvccpb.KeyValue) {
 	}
 }
 
+// stripEvents removes the prefix from the keys of an encoded WatchResponse.
+func (n namespace) stripEvents(data []byte) ([]byte, error) {
+	if n == "" {
+		return data, nil
+	}
+	r := new(pb.WatchResponse)
+	if err := proto.Unmarshal(data, r); err != nil {
+		return nil, err
+	}
+	for _, e := range r.Events {
+		n.stripKV(e.Kv)
+		n.stripKV(e.PrevKv)
+	}
+	return proto.Marshal(r)
+}
+
 // interval returns the keys from key to end as the cluster has them. An end of one zero byte is the end of all keys,
 // and becomes that of the namespace.
 func (n namespace) interval(key, end []byte) (from, to []byte) {
@@ -50,8 +67,8 @@ func (n namespace) interval(key, end []byte) (from, to []byte) {
 }
 
 // addHandlers adds those of the methods beside KV and Watch that have keys in their requests or responses.
-func (n namespace) addHandlers(handlers map[string]handler, conn *grpc.ClientConn) {
-	addExchange(handlers, conn, "/etcdserverpb.KV/RangeStream",
+func (n namespace) addHandlers(p *proxy) {
+	addExchange(p, "/etcdserverpb.KV/RangeStream",
 		func(r *pb.RangeRequest) {
 			if len(r.Key) > 0 { // an empty one is an error, and stays one
 				r.Key, r.RangeEnd = n.interval(r.Key, r.RangeEnd)
@@ -62,7 +79,7 @@ func (n namespace) addHandlers(handlers map[string]handler, conn *grpc.ClientCon
 				n.stripKV(kv)
 			}
 		})
-	addExchange(handlers, conn, "/etcdserverpb.Lease/LeaseTimeToLive",
+	addExchange(p, "/etcdserverpb.Lease/LeaseTimeToLive",
 		func(*pb.LeaseTimeToLiveRequest) {},
 		func(r *pb.LeaseTimeToLiveResponse) {
 			var own [][]byte
@@ -73,39 +90,38 @@ func (n namespace) addHandlers(handlers map[string]handler, conn *grpc.ClientCon
 			}
 			r.Keys = own
 		})
-	addExchange(handlers, conn, "/v3lockpb.Lock/Lock",
+	addExchange(p, "/v3lockpb.Lock/Lock",
 		func(r *lockpb.LockRequest) { r.Name = n.add(r.Name) },
 		func(r *lockpb.LockResponse) { r.Key = n.strip(r.Key) })
-	n.addElection(handlers, conn)
+	n.addElection(p)
 }
 
-func (n namespace) addElection(handlers map[string]handler, conn *grpc.ClientConn) {
+func (n namespace) addElection(p *proxy) {
 	addLeader := func(l *electionpb.LeaderKey) {
 		if l != nil {
 			l.Name, l.Key = n.add(l.Name), n.add(l.Key)
 		}
 	}
 	stripLeader := func(r *electionpb.LeaderResponse) { n.stripKV(r.Kv) }
-	addExchange(handlers, conn, "/v3electionpb.Election/Campaign",
+	addExchange(p, "/v3electionpb.Election/Campaign",
 		func(r *electionpb.CampaignRequest) { r.Name = n.add(r.Name) },
 		func(r *electionpb.CampaignResponse) {
 			if r.Leader != nil {
 				r.Leader.Name, r.Leader.Key = n.strip(r.Leader.Name), n.strip(r.Leader.Key)
 			}
 		})
-	addExchange(handlers, conn, "/v3electionpb.Election/Proclaim",
+	addExchange(p, "/v3electionpb.Election/Proclaim",
 		func(r *electionpb.ProclaimRequest) { addLeader(r.Leader) }, func(*electionpb.ProclaimResponse) {})
-	addExchange(handlers, conn, "/v3electionpb.Election/Resign",
+	addExchange(p, "/v3electionpb.Election/Resign",
 		func(r *electionpb.ResignRequest) { addLeader(r.Leader) }, func(*electionpb.ResignResponse) {})
-	addExchange(handlers, conn, "/v3electionpb.Election/Leader",
+	addExchange(p, "/v3electionpb.Election/Leader",
 		func(r *electionpb.LeaderRequest) { r.Name = n.add(r.Name) }, stripLeader)
-	addExchange(handlers, conn, "/v3electionpb.Election/Observe",
+	addExchange(p, "/v3electionpb.Election/Observe",
 		func(r *electionpb.LeaderRequest) { r.Name = n.add(r.Name) }, stripLeader)
 }
 
 // addExchange adds the handler of a method whose request and responses are changed on their way.
-func addExchange[Q, R any](
-	handlers map[string]handler, conn *grpc.ClientConn, method string, in func(*Q), out func(*R),
-) {
-	handlers[method] = func(down grpc.ServerStream) error { return exchange(conn, method, down, in, out) }
+func addExchange[Q, R any](p *proxy, method string, in func(*Q), out func(*R)) {
+	conn := p.connFor(method)
+	p.handlers[method] = func(down grpc.ServerStream) error { return exchange(conn, method, down, in, out) }
 }

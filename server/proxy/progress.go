@@ -9,107 +9,120 @@ import (
 	"sluice/mailbox"
 )
 
-// A client's progress request is passed to the feed of each watcher on its stream, and answered when all feeds have
-// reported. Feeds number their upstream requests, so that the response to an earlier one is not taken for the present.
+// A client's progress request is passed to the upstream of each watcher on its stream, and answered when all have
+// reported. An upstream's response holds for all its feeds, but reaches only the clients that have asked. The hub
+// numbers its own requests, so that the response to an earlier one is not taken for the present.
 
 const (
-	// progressInterval is how often an idle feed asks for progress. Otherwise it would resume after a lost connection
-	// from a revision that may be compacted.
+	// progressInterval is how often an idle upstream asks for progress. Otherwise its feeds would resume after a lost
+	// connection from a revision that may be compacted.
 	progressInterval = time.Minute
 	// progressRetry is the delay before a request is repeated, at most progressRetriesMax times. A member ignores
-	// requests while it is behind the feed, and etcd also while a watcher catches up.
+	// requests while it is behind a feed, and etcd also while a watcher catches up.
 	progressRetry      = 200 * time.Millisecond
 	progressRetriesMax = 25
 )
 
-// wantProgress makes the feed send a progress request soon.
+var progressRequest = &pb.WatchRequest{
+	RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
+}
+
+// polling is the state of an upstream's progress requests.
+type polling struct {
+	due        time.Time // of the next request
+	retries    int       // that are left
+	round      uint64    // number of the first request since the last response; 0 for none
+	unanswered int       // requests less responses, including the requests that the member has ignored
+}
+
+// wantProgress makes the feed's upstream send a progress request: at once, unless a response is awaited.
 func (f *feed) wantProgress() {
-	select {
-	case f.ask <- struct{}{}:
-	default: // one is already due
+	switch u := f.upstream; {
+	case u == nil: // begun asks again
+	case u.round == 0:
+		u.pollBy(time.Now())
+	default:
+		u.pollSoon()
 	}
 }
 
-// requestProgress sends the feed's progress requests until up ends. The first one lets a feed that has caught up with
-// history merge with others.
-func (f *feed) requestProgress(up pb.Watch_WatchClient) {
-	timer := time.NewTimer(progressRetry)
-	defer timer.Stop()
-	request := &pb.WatchRequest{
-		RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
+func (u *upstream) pollSoon() { u.pollBy(time.Now().Add(progressRetry)) }
+
+func (u *upstream) pollBy(due time.Time) {
+	u.retries = progressRetriesMax
+	if due.Before(u.due) {
+		u.due = due
+		u.signal()
 	}
-	for retries, idle := 0, true; ; {
-		select {
-		case <-f.ask:
-			retries, idle = progressRetriesMax, false
-		case <-timer.C:
-			if !idle && (retries == 0 || !f.awaited()) {
-				idle = true
-				timer.Reset(progressInterval)
-				continue
-			}
-			retries--
-		case <-up.Context().Done():
-			return
-		}
-		f.beginRound()
-		if up.Send(request) != nil {
-			return
-		}
-		if idle {
-			timer.Reset(progressInterval)
-		} else {
-			timer.Reset(progressRetry)
+}
+
+// beginRound notes that a progress request is sent.
+func (u *upstream) beginRound(now time.Time) {
+	u.hub.round++
+	u.unanswered++
+	if u.round == 0 {
+		u.round = u.hub.round
+	}
+	u.due = now.Add(progressInterval)
+	if u.retries > 0 {
+		u.due = now.Add(progressRetry)
+		u.retries--
+	}
+}
+
+// progress handles the response to a progress request.
+//
+// It says nothing about a feed that the member created after making it, and etcd may send the created response first.
+// Such a response is to a request from before the feed, and has no later revision than the created response.
+func (u *upstream) progress(header *pb.ResponseHeader) {
+	round, revision := u.round, header.GetRevision()
+	u.polling = polling{due: time.Now().Add(progressInterval), unanswered: max(u.unanswered-1, 0)}
+	for f := range u.feeds {
+		doubtful := f.doubtful > 0 && f.next <= revision && revision <= f.present
+		f.doubtful = max(f.doubtful-1, 0)
+		switch {
+		case f.id == noID || revision+1 < f.next:
+			u.pollSoon()
+		case doubtful:
+			f.wantProgress()
+		default:
+			f.answer(header, round)
 		}
 	}
 }
 
-// awaited reports whether a client's request depends on f.
-func (f *feed) awaited() bool {
-	f.hub.mu.Lock()
-	defer f.hub.mu.Unlock()
-	for w := range f.watchers {
-		if _, ok := w.stream.asked[w]; ok {
-			return true
-		}
-	}
-	return false
-}
-
-func (f *feed) beginRound() {
-	f.hub.mu.Lock()
-	defer f.hub.mu.Unlock()
-	f.round++
-	if f.unanswered == 0 {
-		f.unanswered = f.round
-	}
-}
-
-// progress records that no event up to the revision of r is still to come, and tells the watchers. r is either a
-// periodic notification or the response to a request.
-func (f *feed) progress(r *pb.WatchResponse) {
-	revision, periodic := r.Header.Revision, r.WatchId >= 0
+// advance records that no event up to revision is still to come.
+func (f *feed) advance(revision int64) {
 	f.next = max(f.next, revision+1)
 	f.live = f.next == revision+1
-	round := f.unanswered
-	if !periodic {
-		f.unanswered = 0
-	}
+}
+
+// answer passes the response to the request numbered round to the watchers whose clients await it.
+func (f *feed) answer(header *pb.ResponseHeader, round uint64) {
+	f.advance(header.Revision)
 	for w := range f.watchers {
-		wanted, asked := w.stream.asked[w]
-		switch {
-		case w.requested > revision: // a member is silent while a watcher waits for a future revision
-			if asked && !periodic && wanted <= round {
-				w.stream.asked = nil
-			}
-		case w.start > revision+1: // it came from a feed that was ahead of this one
-		case periodic && w.progress:
-			w.notify(r.Header)
-		case periodic || !asked:
-		case wanted <= round:
-			w.stream.answered(w, r.Header)
-		default:
+		switch wanted, asked := w.stream.asked[w]; {
+		case !asked:
+		case wanted > round:
 			f.wantProgress()
+		case w.requested > header.Revision: // a member is silent while a watcher waits for a future revision
+			w.stream.asked = nil
+		case w.start > f.next: // it came from a feed that was ahead of this one
+			f.upstream.pollSoon()
+		default:
+			w.stream.answered(w, header)
+		}
+	}
+	f.hub.merge(f)
+}
+
+// periodic passes a periodic notification to the watchers that want it and have reached their start.
+func (f *feed) periodic(header *pb.ResponseHeader) {
+	revision := header.GetRevision()
+	f.advance(revision)
+	for w := range f.watchers {
+		if w.progress && w.requested <= revision && w.start <= revision+1 {
+			w.notify(header)
 		}
 	}
 	f.hub.merge(f)
@@ -148,11 +161,10 @@ func (s *watchStream) beginProgress() {
 	s.settle()
 }
 
-// askFor makes the pending request wait for the next round of the feed of w.
+// askFor makes the pending request wait for the next round of the feed of w. A paused watcher must resume first.
 func (s *watchStream) askFor(w *watcher) {
-	s.asked[w] = 0
+	s.asked[w] = s.hub.round + 1
 	if w.feed != nil {
-		s.asked[w] = w.feed.round + 1
 		w.feed.wantProgress()
 	}
 }
@@ -188,19 +200,16 @@ func (s *watchStream) settle() {
 func (s *watchStream) sendProgress() bool {
 	together := true
 	for _, w := range s.watchers {
-		if w.feed != nil && w.feed.waits {
-			return false // its events must go first
-		}
 		together = together && (w.ended || w.seen <= s.reached.Revision)
 	}
 	if together {
-		all := delivery{response: &pb.WatchResponse{Header: s.reached, WatchId: -1}}
+		all := delivery{response: &pb.WatchResponse{Header: s.reached, WatchId: noID}}
 		return s.out.Sender(mailbox.Refuse).Send(s.ctx, all) == nil
 	}
 	for _, w := range s.watchers {
 		header := proto.CloneOf(s.reached)
 		header.Revision = w.seen
-		if w.feed != nil && !w.notify(header) {
+		if w.active() && !w.notify(header) {
 			return false
 		}
 	}

@@ -6,6 +6,10 @@
 // --namespace puts a prefix before all keys; the member list when the proxies stand in for the members; reads when
 // --experimental-leasing-prefix or --experimental-serializable-ordering asks for more than the cluster promises.
 //
+// Equal watches share a feed, and feeds with the same credentials share a few streams to the cluster (upstream.go). A
+// client that does not read costs one bounded queue, whatever its watchers (pause.go). Calls that may never end have
+// connections of their own, and get more at a member's limit on streams (pool.go).
+//
 // Two differences from etcd's proxy are on purpose. Serializable reads are not cached, so that none is older than what
 // a member would answer. The names of Lock and Election are in the namespace, too.
 //
@@ -65,7 +69,9 @@ type proxy struct {
 	settings
 	log      *zap.Logger
 	client   *clientv3.Client // to the cluster; its KV, Watcher and Lease are in the namespace
-	conn     *grpc.ClientConn // the client's
+	conn     *grpc.ClientConn // the client's, for calls that end by themselves
+	lasting  *pool            // for watches, other streams and waits for a lock
+	renewals *pool            // for the streams that renew leases
 	keys     namespace
 	meters   *meters
 	hub      *hub
@@ -85,15 +91,20 @@ type proxy struct {
 	running sync.WaitGroup
 }
 
-// newProxy makes a proxy that answers from the cluster of client, which it closes in the end.
-func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, error) {
+// newProxy makes a proxy that answers from the cluster that config describes.
+func newProxy(s settings, config clientv3.Config, log *zap.Logger) (*proxy, error) {
+	client, err := clientv3.New(config)
+	if err != nil {
+		return nil, err
+	}
 	p := &proxy{
 		settings: s, log: log, client: client, conn: client.ActiveConnection(),
+		lasting: newPool(config), renewals: newPool(config),
 		keys: namespace(s.namespace), meters: newMeters(),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.hub = newHub(p.ctx, p.conn, p.keys, p.meters)
-	p.pulses = newPulses(p.ctx, p.conn)
+	p.hub = newHub(p.ctx, p.lasting, p.keys, p.meters)
+	p.pulses = newPulses(p.ctx, p.renewals)
 	p.meters.watch(p.hub)
 	p.keys.apply(client)
 	p.handlers = map[string]handler{
@@ -105,11 +116,12 @@ func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, err
 		p.handlers["/etcdserverpb.Cluster/MemberList"] = unary(p.memberList)
 	}
 	if s.namespace != "" {
-		p.keys.addHandlers(p.handlers, p.conn)
+		p.keys.addHandlers(p)
 	}
 	if s.namespace != "" || s.leasing != "" || s.ordered {
 		if err := p.serveKV(); err != nil {
 			p.cancel()
+			client.Close()
 			return nil, err
 		}
 	}
@@ -177,6 +189,8 @@ func (p *proxy) stop() {
 	p.pulses.running.Wait()
 	p.running.Wait()
 	p.web.close()
+	p.lasting.close()
+	p.renewals.close()
 	p.client.Close()
 }
 

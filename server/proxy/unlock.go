@@ -29,5 +29,5 @@ func (p *proxy) unlock(ctx context.Context, r *lockpb.UnlockRequest) (*lockpb.Un
 	if err := clientconn.CatchUp(ctx); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
-	return lockpb.NewLockClient(p.conn).Unlock(ctx, r)
+	return lockpb.NewLockClient(p.connFor(lockpb.Lock_Unlock_FullMethodName)).Unlock(ctx, r)
 }

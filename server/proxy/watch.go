@@ -14,20 +14,17 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/sleep"
 	"sluice/mailbox"
 )
 
-// watchIDField is the number of watch_id in a WatchResponse.
-const watchIDField = 2
-
 const (
-	// waitingMax and waitingBytesMax bound what a client has not read yet of its watches.
-	waitingMax      = 1024
-	waitingBytesMax = 16 << 20
+	// waitingBytesMax bounds what a client has not read yet of its watches.
+	waitingBytesMax = 4 << 20
+	// deliveryBytes and targetBytes are about the memory that a delivery takes beside its events.
+	deliveryBytes, targetBytes = 384, 16
 	// outageMax is how long a client that wants to watch waits for a cluster that does not answer.
 	outageMax = 5 * time.Second
 	// revocationMax is how long the cluster may take to cancel all feeds that one revocation affects.
@@ -43,47 +40,41 @@ type watcher struct {
 	gone      atomic.Bool // the client has cancelled it; the sender reads it
 
 	// Guarded by hub.mu.
-	start int64 // no event before this revision is for it
-	seen  int64 // it has had all events up to this revision, and none after
-	feed  *feed // nil once the cluster has cancelled it
-	ended bool  // the cluster's cancellation is queued for the client
+	request *pb.WatchCreateRequest // and group: those of any feed that suits it
+	group   string
+	start   int64 // no event before this revision is for it
+	seen    int64 // it has had all events up to this revision, and none after
+	feed    *feed // nil while it is paused, and once the cluster has cancelled it
+	paused  bool  // it waits for its client to read
+	ended   bool  // the cluster's cancellation is queued for the client
 }
 
-// delivery is a response on its way to a client.
+// active reports whether the cluster has not cancelled w.
+func (w *watcher) active() bool { return w.feed != nil || w.paused }
+
+// delivery is on its way to a client: either one response without events, or events for any number of its watchers.
 type delivery struct {
+	response *pb.WatchResponse
 	to       *watcher // nil: to the client, whatever its watchers are
-	response any      // a pb.WatchResponse, or a message that is one
-	more     []any    // the other fragments of response; nothing may come between them
-	size     int
-	after    *feed // if set, the response waits until this feed is established
+	after    *feed    // if set, the response waits until this feed is established
+
+	parts   []*response // the fragments of one response; nothing may come between them
+	targets []target
 }
 
-// deliver returns the events of a response from revision start on. encoded holds its parts without a watch id: all
-// watchers share them, but those that do not want the first events.
-func (w *watcher) deliver(parts []*pb.WatchResponse, encoded [][]byte, start int64) (d delivery, ok bool) {
-	d.to = w
-	for i, r := range parts {
-		events := r.Events
-		for len(events) > 0 && events[0].Kv.ModRevision < start {
-			events = events[1:]
-		}
-		var response any
-		switch len(events) {
-		case 0:
-			continue
-		case len(r.Events):
-			id := protowire.AppendVarint(protowire.AppendTag(nil, watchIDField, protowire.VarintType), uint64(w.id))
-			response = &message{encoded[i], id}
-		default:
-			response = &pb.WatchResponse{Header: r.Header, WatchId: w.id, Events: events, Fragment: r.Fragment}
-		}
-		if d.size += len(encoded[i]); d.response == nil {
-			d.response = response
-		} else {
-			d.more = append(d.more, response)
-		}
+// target is a watcher that gets the events of a delivery from revision from on.
+type target struct {
+	*watcher
+	from int64
+}
+
+// size counts shared events once. It is at most half of the queue, so that small deliveries leave room for any other.
+func (d delivery) size() int {
+	size := deliveryBytes + targetBytes*len(d.targets)
+	for _, part := range d.parts {
+		size += len(part.events)
 	}
-	return d, d.response != nil
+	return min(size, waitingBytesMax/2)
 }
 
 // watchStream is the Watch call of a client. One goroutine receives, the handler's sends.
@@ -98,6 +89,7 @@ type watchStream struct {
 
 	credentials      string      // the tokens in md
 	progressDeferred atomic.Bool // a progress response found no room; the sender asks again
+	full             atomic.Bool // events found no room; written under hub.mu, and the sender resets it
 
 	// Guarded by hub.mu.
 	watchers map[int64]*watcher
@@ -111,8 +103,9 @@ type watchStream struct {
 func (p *proxy) watch(down grpc.ServerStream) error {
 	s := &watchStream{
 		hub: p.hub, kv: pb.NewKVClient(p.conn), md: forwarded(down.Context()), down: down, watchers: make(map[int64]*watcher),
-		out: mailbox.NewSized(mailbox.Config{Name: "watch", Capacity: waitingMax, BytesMax: waitingBytesMax},
-			func(d delivery) int { return d.size }),
+		out: mailbox.NewSized(mailbox.Config{
+			Name: "watch", Capacity: waitingBytesMax / deliveryBytes, BytesMax: waitingBytesMax,
+		}, delivery.size),
 	}
 	s.credentials = credentialsOf(s.md)
 	s.out.SetBatchMax(1) // what is received counts no more as waiting
@@ -136,8 +129,19 @@ func (s *watchStream) send() error {
 	var batch []delivery
 	for {
 		var err error
-		if batch, err = in.Receive(s.ctx, batch[:0]); err != nil {
+		if batch, err = in.TryReceive(batch[:0]); err != nil {
 			return err
+		}
+		if len(batch) == 0 {
+			if s.full.Load() {
+				s.resume()
+			}
+			select {
+			case <-in.Ready():
+				continue
+			case <-s.ctx.Done():
+				return s.ctx.Err()
+			}
 		}
 		for _, d := range batch {
 			if err := s.sendDelivery(d); err != nil {
@@ -152,11 +156,13 @@ func (s *watchStream) send() error {
 }
 
 func (s *watchStream) sendDelivery(d delivery) error {
+	if d.response == nil {
+		return s.sendEvents(d)
+	}
 	if d.after != nil {
 		// A client that knows of its watcher may write and compact, which must not overtake the feed.
 		select {
 		case <-d.after.established:
-		case <-d.after.ctx.Done():
 		case <-s.ctx.Done():
 		case <-time.After(establishMax):
 		}
@@ -164,11 +170,23 @@ func (s *watchStream) sendDelivery(d delivery) error {
 	if d.to != nil && d.to.gone.Load() {
 		return nil
 	}
-	err := s.down.SendMsg(d.response)
-	for i := 0; i < len(d.more) && err == nil; i++ {
-		err = s.down.SendMsg(d.more[i])
+	return s.down.SendMsg(d.response)
+}
+
+func (s *watchStream) sendEvents(d delivery) error {
+	for _, t := range d.targets {
+		if t.gone.Load() {
+			continue
+		}
+		for _, part := range d.parts {
+			if m := part.messageFor(t.id, t.from); m != nil {
+				if err := s.down.SendMsg(m); err != nil {
+					return err
+				}
+			}
+		}
 	}
-	return err
+	return nil
 }
 
 // receive carries out what the client asks for. The end of its requests does not end its watches.
@@ -236,7 +254,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	}
 	if refusal != "" {
 		return place.Put(delivery{response: &pb.WatchResponse{
-			Header: header, WatchId: -1, Created: true, Canceled: true, CancelReason: refusal,
+			Header: header, WatchId: noID, Created: true, Canceled: true, CancelReason: refusal,
 		}})
 	}
 	w := &watcher{stream: s, id: s.pickID(r.WatchId), progress: r.ProgressNotify, requested: r.StartRevision}
@@ -355,7 +373,7 @@ func (s *watchStream) endIfAllRevoked(reason string) bool {
 	s.hub.mu.Lock()
 	live := false
 	for _, w := range s.watchers {
-		live = live || w.feed != nil
+		live = live || w.active()
 	}
 	s.hub.mu.Unlock()
 	if !live {

@@ -218,8 +218,8 @@ func TestSlowClient(t *testing.T) {
 		}
 	})
 	for _, w := range []*watchCall{fast, slow} {
-		if n := p.hub.feeds(); w == slow && n != 2 {
-			t.Errorf("%d feeds, want one for each client", n)
+		if n := p.hub.feeds(); w == slow && n > 1 {
+			t.Errorf("%d feeds, want none for the client that does not read", n)
 		}
 		for i := 0; i < events; {
 			for _, e := range w.next().Events {

@@ -1,0 +1,232 @@
+package proxy
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"sluice/tests/testkit/wait"
+)
+
+func (w *watchCall) requestProgress() {
+	w.t.Helper()
+	w.send(progressRequest)
+}
+
+// bulk is a value of which 4 fill a client's queue.
+var bulk = strings.Repeat("x", waitingBytesMax/4)
+
+func TestPausedClientCostsNoTrafficAndMissesNothing(t *testing.T) {
+	const watchers, keys, writes, valueBytes = 100, 20, 400, 50_000
+	// Each watcher has one key, so that the test need not read the 20 MB a hundred times.
+	for name, end := range map[string]func(i int) string{
+		"equal watches":    func(int) string { return "/" },
+		"distinct watches": func(i int) string { return fmt.Sprint("/", i) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			member := startMember(t)
+			upstream := startRelay(t, member)
+			p, address := startProxy(t, upstream.address, nil)
+			c, paused, other := connect(t, member), openWatch(t, address), openWatch(t, address)
+			first := put(t, c, "other", "v") + 1
+			next := make([]int64, watchers)
+			for i := range watchers {
+				key := fmt.Sprintf("%02d", i%keys)
+				paused.create(&pb.WatchCreateRequest{Key: []byte(key), RangeEnd: []byte(key + end(i))})
+				next[i] = first + int64(i%keys)
+			}
+			other.create(&pb.WatchCreateRequest{Key: []byte("other")})
+			for i := range writes {
+				put(t, c, fmt.Sprintf("%02d", i%keys), strings.Repeat("x", valueBytes))
+			}
+			now := put(t, c, "other", "v")
+			other.event()
+			other.requestProgress()
+			if r := other.next(); r.WatchId != -1 || r.Header.Revision != now {
+				t.Errorf("the other client got %v, want progress at revision %d", r, now)
+			}
+			if got := upstream.bytes.Load(); got > writes*valueBytes*3/4 {
+				t.Fatalf("the proxy has received %d bytes for a client that does not read", got)
+			}
+			wait.For(t, "the end of the paused client's feeds", func() bool { return p.hub.feeds() == 1 })
+
+			paused.requestProgress()
+			for events := 0; events < watchers*writes/keys; {
+				r := paused.next()
+				if len(r.Events) == 0 {
+					t.Fatalf("got %v after %d events", r, events)
+				}
+				for _, e := range r.Events {
+					if e.Kv.ModRevision != next[r.WatchId] {
+						t.Fatalf("watcher %d: revision %d, want %d", r.WatchId, e.Kv.ModRevision, next[r.WatchId])
+					}
+					next[r.WatchId] += keys
+					events++
+				}
+			}
+			if r := paused.next(); r.WatchId != -1 || r.Header.Revision != now {
+				t.Errorf("got %v, want progress at revision %d", r, now)
+			}
+		})
+	}
+}
+
+func TestCompactionCancelsOnlyThePausedWatchersThatMissEvents(t *testing.T) {
+	const busy, quiet, late = 0, 1, 2
+	member := startMember(t)
+	p, address := startProxy(t, member, nil)
+	c, w := connect(t, member), openWatch(t, address)
+	for _, key := range []string{"busy", "quiet", "late"} {
+		w.create(&pb.WatchCreateRequest{Key: []byte(key)})
+	}
+	for range 10 {
+		put(t, c, "busy", bulk)
+	}
+	compacted := put(t, c, "late", "at the compaction")
+	wait.For(t, "the pause", func() bool { return p.hub.feeds() == 1 })
+	_, err := c.Compact(patient(t), compacted)
+	check(t, err)
+	put(t, c, "quiet", "after it")
+	for done := map[int64]bool{}; len(done) < 3; {
+		switch r := w.next(); {
+		case r.WatchId == busy && len(r.Events) > 0:
+		case r.WatchId == busy && r.CompactRevision == compacted,
+			(r.WatchId == quiet || r.WatchId == late) && len(r.Events) == 1:
+			done[r.WatchId] = true
+		default:
+			t.Fatalf("got %v", r)
+		}
+	}
+}
+
+// modelClient checks the responses of one stream. Each revision writes one key, which the watchers' ranges all hold.
+type modelClient struct {
+	*watchCall
+	watchers map[int64]*modelWatcher
+	lastID   int64
+}
+
+type modelWatcher struct {
+	next      int64 // 0 until the created response, for a watcher of the present
+	cancelled bool  // by the client
+}
+
+func (c *modelClient) add(random *rand.Rand, now int64) {
+	c.lastID++
+	r := &pb.WatchCreateRequest{
+		Key: []byte("k"), RangeEnd: fmt.Append(nil, "l", random.IntN(3)), WatchId: c.lastID,
+		PrevKv: random.IntN(4) == 0, ProgressNotify: random.IntN(2) == 0,
+	}
+	if random.IntN(2) == 0 {
+		r.StartRevision = max(2, now+3-random.Int64N(20))
+	}
+	c.watchers[r.WatchId] = &modelWatcher{next: r.StartRevision}
+	c.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
+}
+
+func (c *modelClient) cancel(id int64) {
+	if w := c.watchers[id]; w != nil {
+		w.cancelled = true
+		c.send(cancelRequest(id))
+	}
+}
+
+// readUpTo reads until every watcher has had the event of this revision, or has ended.
+func (c *modelClient) readUpTo(revision int64, created map[*modelWatcher]bool) {
+	behind := func() bool {
+		for _, w := range c.watchers {
+			if !created[w] || w.cancelled || w.next <= revision {
+				return true
+			}
+		}
+		return false
+	}
+	for behind() {
+		c.read(created)
+	}
+}
+
+func (c *modelClient) read(created map[*modelWatcher]bool) {
+	r := c.next()
+	w := c.watchers[r.WatchId]
+	switch {
+	case r.WatchId == -1 && !r.Created:
+		for id, w := range c.watchers {
+			if created[w] && !w.cancelled && w.next <= r.Header.Revision {
+				c.t.Fatalf("progress at %d while watcher %d lacks %d", r.Header.Revision, id, w.next)
+			}
+		}
+	case w == nil && r.Canceled && r.WatchId > 0: // a cancel request has crossed a compaction
+	case w == nil:
+		c.t.Fatalf("a response for the unknown watcher %d", r.WatchId)
+	case r.Created:
+		if created[w] = true; w.next == 0 {
+			w.next = r.Header.Revision + 1
+		}
+	case r.Canceled:
+		if !w.cancelled && r.CompactRevision <= w.next {
+			c.t.Fatalf("a watcher at %d got %v", w.next, r)
+		}
+		delete(c.watchers, r.WatchId)
+	case len(r.Events) == 0 && !w.cancelled && r.Header.Revision >= w.next:
+		c.t.Fatalf("a watcher at %d got %v", w.next, r)
+	}
+	for _, e := range r.Events {
+		if e.Kv.ModRevision != w.next {
+			c.t.Fatalf("watcher %d: revision %d, want %d", r.WatchId, e.Kv.ModRevision, w.next)
+		}
+		w.next++
+	}
+}
+
+// Each watcher gets every event once and in order, until its client or a compaction of its next event cancels it.
+func TestWatchersMissNothingAcrossPausesCompactionsAndBreaks(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	member := startMember(t)
+	upstream := startRelay(t, member)
+	p, address := startProxy(t, upstream.address, nil)
+	writer, created := connect(t, member), map[*modelWatcher]bool{}
+	var clients []*modelClient
+	for range 3 {
+		clients = append(clients, &modelClient{watchCall: openWatch(t, address), watchers: map[int64]*modelWatcher{}})
+	}
+	now, compacted := put(t, writer, "k", "first"), int64(0)
+	for range 500 {
+		c := clients[random.IntN(len(clients))]
+		switch n := random.IntN(100); {
+		case n < 8:
+			c.add(random, now)
+		case n < 12:
+			c.cancel(c.lastID - random.Int64N(5))
+		case n < 18:
+			c.requestProgress()
+		case n < 24:
+			c.readUpTo(now-random.Int64N(10), created)
+		case n < 26:
+			upstream.cut()
+		case n < 28:
+			if revision := now - random.Int64N(10); revision > compacted {
+				_, err := writer.Compact(patient(t), revision)
+				check(t, err)
+				compacted = revision
+			}
+		case n < 40:
+			now = put(t, writer, fmt.Sprint("k", random.IntN(20)), bulk[:random.IntN(len(bulk))])
+		default:
+			now = put(t, writer, fmt.Sprint("k", random.IntN(20)), "x")
+		}
+	}
+	for _, c := range clients {
+		c.readUpTo(now, created)
+		for id := range c.watchers {
+			c.cancel(id)
+		}
+		c.readUpTo(now, created)
+	}
+	wait.For(t, "the end of all feeds", func() bool { return p.hub.feeds() == 0 })
+}
