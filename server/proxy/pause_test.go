@@ -7,7 +7,12 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
+	"sluice/server/rpc"
 	"sluice/tests/testkit/wait"
 )
 
@@ -99,6 +104,46 @@ func TestCompactionCancelsOnlyThePausedWatchersThatMissEvents(t *testing.T) {
 		default:
 			t.Fatalf("got %v", r)
 		}
+	}
+}
+
+func TestPausedWatcherDoesNotResumeAfterARevocation(t *testing.T) {
+	member := startMemberWith(t, rpc.Config{RecheckWatches: true})
+	p, address := startProxy(t, member, nil)
+	c, ctx := connect(t, member), patient(t)
+	for _, user := range []string{"root", "leaver"} {
+		_, err := c.UserAdd(ctx, user, user)
+		check(t, err)
+		_, err = c.UserGrantRole(ctx, user, "root")
+		check(t, err)
+	}
+	_, err := c.AuthEnable(ctx)
+	check(t, err)
+	login, err := c.Authenticate(ctx, "leaver", "leaver")
+	check(t, err)
+	leaver := metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, login.Token)
+	stream, err := pb.NewWatchClient(dial(t, address)).Watch(leaver)
+	check(t, err)
+	root, w := connectAs(t, member, "root"), &watchCall{t: t, Watch_WatchClient: stream}
+	w.create(&pb.WatchCreateRequest{Key: []byte("k")})
+	for range 10 {
+		put(t, root, "k", bulk)
+	}
+	wait.For(t, "the pause", func() bool { return p.hub.feeds() == 0 })
+	_, err = root.UserRevokeRole(ctx, "leaver", "root")
+	check(t, err)
+	secret := put(t, root, "k", "secret")
+	for err == nil {
+		var r *pb.WatchResponse
+		r, err = w.Recv()
+		for _, e := range r.GetEvents() {
+			if e.Kv.ModRevision == secret {
+				t.Fatal("got a value that was written after the revocation")
+			}
+		}
+	}
+	if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "permission denied") {
+		t.Errorf("the stream ended with %v", err)
 	}
 }
 
