@@ -208,7 +208,8 @@ func (c *modelClient) read(created map[*modelWatcher]bool) {
 	case w == nil:
 		c.t.Fatalf("a response for the unknown watcher %d", r.WatchId)
 	case r.Created:
-		if created[w] = true; w.next == 0 {
+		created[w] = true
+		if w.next == 0 {
 			w.next = r.Header.Revision + 1
 		}
 	case r.Canceled:

@@ -138,7 +138,8 @@ func (p *pool) markFull(c *pooledConn) {
 // release undoes acquire. If that leaves two connections idle, it closes the later one.
 func (p *pool) release(c *pooledConn) {
 	p.mu.Lock()
-	if c.calls--; c.calls == 0 {
+	c.calls--
+	if c.calls == 0 {
 		c.limit = 0
 	}
 	var idle []*pooledConn

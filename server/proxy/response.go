@@ -38,7 +38,8 @@ func parseResponse(data []byte, keys namespace) (*response, error) {
 		case number != eventsField:
 			others = append(others, data[:n]...)
 		default:
-			if r.count++; r.count == 1 {
+			r.count++
+			if r.count == 1 {
 				r.events = data[:0]
 			}
 			r.events = append(r.events, data[:n]...) // in place

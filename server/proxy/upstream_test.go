@@ -100,7 +100,8 @@ func TestProgressFromBeforeAFeedDoesNotSkipItsHistory(t *testing.T) {
 	if requests, _ := u.takeRequests(time.Now()); len(requests) != 1 || requests[0] != progressRequest {
 		t.Fatalf("got %v, want another progress request", requests)
 	}
-	if respond(noID, false); newer.next != 11 {
+	respond(noID, false)
+	if newer.next != 11 {
 		t.Errorf("the newer feed stands at %d after its own response", newer.next)
 	}
 }
