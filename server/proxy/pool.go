@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 )
@@ -82,12 +83,16 @@ func (p *pool) NewStream(
 			return stream, nil
 		}
 		cancel()
-		if !inTime && wasReady && conn.GetState() == connectivity.Ready {
+		state := conn.GetState()
+		if !inTime && wasReady && state == connectivity.Ready {
 			p.markFull(c)
 		}
 		p.release(c)
 		if inTime {
 			return nil, err
+		}
+		if state == connectivity.TransientFailure { // the timer has cut off gRPC's retries, and would do so again
+			return nil, ended(codes.Unavailable, "no member is reachable")
 		}
 	}
 	return nil, status.FromContextError(ctx.Err()).Err()
