@@ -16,7 +16,7 @@ import (
 func (s *watchStream) offer(parts []*response, targets []target) {
 	if !s.full.Load() && s.out.Sender(mailbox.Refuse).Send(s.ctx, delivery{parts: parts, targets: targets}) == nil {
 		for _, t := range targets {
-			t.seen = max(t.seen, parts[len(parts)-1].last)
+			t.seen, t.missed = max(t.seen, parts[len(parts)-1].last), false
 		}
 		return
 	}
@@ -29,7 +29,7 @@ func (s *watchStream) offer(parts []*response, targets []target) {
 		return
 	}
 	for _, w := range s.watchers {
-		if w.feed != nil && w.feed.next <= w.feed.present && !w.feed.live { // history is on its way
+		if w.feed != nil && w.missed { // its replay would find no room
 			w.pause()
 		}
 	}
@@ -37,7 +37,7 @@ func (s *watchStream) offer(parts []*response, targets []target) {
 }
 
 func (w *watcher) pause() {
-	w.start, w.paused = max(w.start, w.feed.next), true
+	w.start, w.paused, w.missed = max(w.start, w.feed.next), true, true
 	w.stream.hub.leave(w)
 }
 

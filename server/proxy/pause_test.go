@@ -107,6 +107,40 @@ func TestCompactionCancelsOnlyThePausedWatchersThatMissEvents(t *testing.T) {
 	}
 }
 
+func TestCompactionSparesAWatcherOfThePastThatMissesNothing(t *testing.T) {
+	const quiet = 0
+	member := startMember(t)
+	p, address := startProxy(t, member, nil)
+	c, w := connect(t, member), openWatch(t, address)
+	first := put(t, c, "busy", bulk)
+	for range 10 {
+		put(t, c, "busy", bulk)
+	}
+	for _, key := range []string{"quiet", "busy"} {
+		w.create(&pb.WatchCreateRequest{Key: []byte(key), StartRevision: first})
+	}
+	wait.For(t, "the pause, and the end of all replays", func() bool {
+		p.hub.mu.Lock()
+		defer p.hub.mu.Unlock()
+		for _, feeds := range p.hub.groups {
+			if !feeds[0].open() {
+				return false
+			}
+		}
+		return true
+	})
+	_, err := c.Compact(patient(t), first+1)
+	check(t, err)
+	put(t, c, "quiet", "v")
+	r := w.next()
+	for r.WatchId != quiet {
+		r = w.next()
+	}
+	if len(r.Events) != 1 {
+		t.Errorf("got %v", r)
+	}
+}
+
 func TestPausedWatcherDoesNotResumeAfterARevocation(t *testing.T) {
 	member := startMemberWith(t, rpc.Config{RecheckWatches: true})
 	p, address := startProxy(t, member, nil)

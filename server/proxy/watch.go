@@ -46,6 +46,7 @@ type watcher struct {
 	seen    int64 // it has had all events up to this revision, and none after
 	feed    *feed // nil while it is paused, and once the cluster has cancelled it
 	paused  bool  // it waits for its client to read
+	missed  bool  // it was paused, and has had no event since
 	ended   bool  // the cluster's cancellation is queued for the client
 }
 
