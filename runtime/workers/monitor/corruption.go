@@ -118,16 +118,15 @@ func (m *Corruption) initialHashes(ctx context.Context) (ask.Hash, []peerHash, e
 	defer cancel()
 	scanning, scanned := context.WithCancel(asking)
 	results := make(chan []peerHash, 1)
-	go func() {
-		results <- peercall.FanOut(asking, m.others(), math.MaxInt64, func(ctx context.Context, p members.Member) peerHash {
-			hash, err := m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
-			if err != nil && scanning.Err() == nil {
-				<-scanning.Done()
-				hash, err = m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
-			}
-			return peerHash{id: p.ID, hash: hash, err: err}
-		})
-	}()
+	request := func(ctx context.Context, p members.Member) peerHash {
+		hash, err := m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
+		if err != nil && scanning.Err() == nil {
+			<-scanning.Done()
+			hash, err = m.cfg.Peers.HashKV(ctx, p.PeerURLs, rev)
+		}
+		return peerHash{id: p.ID, hash: hash, err: err}
+	}
+	go func() { results <- peercall.FanOut(asking, m.others(), math.MaxInt64, request) }()
 	own, err := hashOf(context.WithoutCancel(ctx), view) // a stop is no failure of the check
 	view.Release()
 	scanned()

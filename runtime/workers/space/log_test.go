@@ -55,7 +55,8 @@ func TestLogForOtherMembersLeavesTheReserveAndRoomForACopy(t *testing.T) {
 			cfg := Config{ReserveBytes: 100 * mebibyte, SegmentBytes: 10 * mebibyte}
 			s := fakeVolumes(t, cfg, map[string]uint64{"database": 1, "log": c.logDevice})
 			err := errors.Join(
-				os.Mkdir("log", 0o700), os.WriteFile("log/segment", nil, 0o600), os.Truncate("log/segment", 100*mebibyte))
+				os.Mkdir("log", 0o700), os.WriteFile("log/segment", nil, 0o600),
+				os.Truncate("log/segment", 100*mebibyte))
 			if err != nil {
 				t.Fatal(err)
 			}
