@@ -16,7 +16,7 @@ import (
 
 var (
 	autoSeeds = flag.Uint64("auto-seeds", longtest.Pick[uint64](10, 600), "number of seeds for founding and joining")
-	violation = flag.String("violation", "", "with -auto-seeds, report only the violations that match this pattern")
+	violation = flag.String("violation", "", "report only the violations that match this pattern")
 )
 
 // autoEvents must all occur in a long run.

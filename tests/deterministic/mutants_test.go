@@ -204,6 +204,7 @@ func TestSearchFindsRemovedSafeguardsOfElections(t *testing.T) {
 func (m mutant) expectFound(t *testing.T, test string, flags ...string) {
 	t.Helper()
 	args := []string{"test", "-vet=off", "-overlay", m.overlay(t), ".", "-run=" + test, fmt.Sprint("-seed=", *firstSeed)}
+	args = append(args, "-violation="+m.want) // an earlier seed may show another harm
 	out, _ := exec.CommandContext(t.Context(), "go", append(args, flags...)...).CombinedOutput()
 	found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
 	if found == nil {

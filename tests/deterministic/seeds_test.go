@@ -4,6 +4,7 @@ import (
 	"flag"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"testing"
 	"testing/cryptotest"
@@ -67,6 +68,9 @@ func (r *runner) runWith(seed uint64, scenario func(*simulation) error) (traceHa
 		s.out = os.Stdout
 	}
 	err = scenario(s)
+	if err != nil && !regexp.MustCompile(*violation).MatchString(err.Error()) {
+		return s.hash, nil
+	}
 	return s.hash, err
 }
 
