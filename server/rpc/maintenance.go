@@ -219,10 +219,10 @@ func (s *maintenanceServer) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequ
 	if !ok || target.IsLearner {
 		return nil, rpctypes.ErrGRPCBadLeaderTransferee
 	}
-	if r.TargetID == s.m.MemberID() {
+	err := s.m.MoveLeader(ctx, r.TargetID)
+	if r.TargetID == s.m.MemberID() { // that has only recorded the operator's choice
 		return &pb.MoveLeaderResponse{}, nil
 	}
-	err := s.m.MoveLeader(ctx, r.TargetID)
 	if errors.Is(err, leadership.ErrBadTransferee) {
 		return nil, rpctypes.ErrGRPCBadLeaderTransferee
 	}

@@ -23,6 +23,8 @@ const (
 	// transferFactor times SnapshotBytes bounds the log that is kept during a transfer. A follower that falls so far
 	// behind while it takes one snapshot is slower than the writes.
 	transferFactor = 4
+	// unmeasuredBytesMax bounds it too, unless the volume is known to have room for more.
+	unmeasuredBytesMax = 4 << 30
 	// returnElections is the number of election timeouts in which a voter that has connected shows how far its log goes.
 	returnElections = 10
 )
@@ -31,15 +33,22 @@ const (
 type outage struct {
 	first uint64 // the first entry that the voter probably lacks; 0 without an outage
 	ticks int    // until the outage is over, if every voter stays connected
+	// earlier has two samples of the applied index, the older one first. A silent voter counts as down only seconds
+	// after its last entry.
+	earlier [2]uint64
 }
 
 // watchOutage is called once per tick.
 func (c *core) watchOutage() {
-	switch o := &c.outage; {
+	o := &c.outage
+	if c.ticks%(returnElections*c.set.ElectionTicks) == 0 {
+		o.earlier = [2]uint64{o.earlier[1], c.log.applied}
+	}
+	switch {
 	case c.set.Retention.VoterDown:
 		o.ticks = returnElections * c.set.ElectionTicks
 		if o.first == 0 {
-			lagged := c.log.applied - min(c.log.applied, c.set.CatchUpEntries)
+			lagged := min(c.log.applied-min(c.log.applied, c.set.CatchUpEntries), o.earlier[0])
 			o.first = max(lagged, c.log.past.index, 1) + 1 // trimPast gives up entry 1 in any case
 		}
 	case o.ticks > 0:
@@ -52,7 +61,7 @@ func (c *core) watchOutage() {
 // trimPast gives up the oldest entries of the past; see "The log" in the package comment.
 func (c *core) trimPast() {
 	p, r, needed := &c.log.past, c.set.Retention, c.needed()
-	p.forget(math.MaxUint64, transferFactor*r.SnapshotBytes)
+	p.forget(math.MaxUint64, min(transferFactor*r.SnapshotBytes, max(r.RoomBytes, unmeasuredBytesMax)))
 	if c.single || c.set.CatchUpEntries < catchUpEntriesDefault {
 		p.forget(needed, 0)
 		return

@@ -93,6 +93,21 @@ func TestReturningMemberGetsTheLogWhileThatIsKeptAndCheaper(t *testing.T) {
 	}
 }
 
+func TestFollowersKeepWhatAVoterMissedBeforeItCountedAsDown(t *testing.T) {
+	s := newRetentionScene(t, 50_000, 8000, 50_000, 0)
+	s.write(25_000)
+	s.isolate(s.away.c.set.ID)
+	s.write(7000)
+	s.setDown(true)
+	s.write(7000)
+	s.handOver()
+	s.setDown(false)
+	s.tick(5)
+	if l := s.leader; l.wants || s.away.index != l.index {
+		t.Errorf("snapshot wanted: %t, follower at %d of %d", l.wants, s.away.index, l.index)
+	}
+}
+
 func TestExtraLogIsGivenUpOnceItCannotHelp(t *testing.T) {
 	for name, end := range map[string]func(*retentionScene){
 		"the voter has caught up": func(s *retentionScene) {
@@ -110,7 +125,7 @@ func TestExtraLogIsGivenUpOnceItCannotHelp(t *testing.T) {
 			s.checkKept(6000)
 			s.setDown(true)
 			s.write(10_000)
-			s.checkKept(catchUpEntriesDefault + 10_000)
+			s.checkKept(6000 + 10_000)
 			end(s)
 			s.write(200)
 			s.checkKept(6000)

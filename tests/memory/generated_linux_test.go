@@ -66,7 +66,7 @@ func startTrial(t *testing.T, l load) *trial {
 	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
 	// The long election timeout keeps a busy machine from failing writes.
 	flags := []string{fmt.Sprintf("--memory-limit=%dMiB", l.limitMiB), "--enable-pprof", "--election-timeout=4000"}
-	if l.state == catchingUp { // with the default, the longest absences would not end in a snapshot
+	if l.state == catchingUp && l.bySnapshot { // with the default, even the longest absence is served from the WAL
 		flags = append(flags, "--snapshot-catchup-entries=4999")
 	}
 	cluster, err := process.NewCluster(slices.Repeat([]string{need.Sluice(t)}, l.members()), dir, false, flags...)

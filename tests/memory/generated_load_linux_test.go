@@ -59,7 +59,9 @@ const (
 // that can exceed it.
 type load struct {
 	limitMiB int
-	state    state
+	// bySnapshot makes a member that is catching up get a snapshot if it lags by 5,000 entries.
+	bySnapshot bool
+	state      state
 
 	valueBytes               []int // used in turn
 	txns, ops, keys, writers int
@@ -88,8 +90,8 @@ func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(c
 func generate(seed uint64) load {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	l := load{
-		limitMiB: 256 >> (seed % 2),
-		state:    pick(rng, alone, alone, aloneKilled),
+		limitMiB: 256 >> (seed % 2), bySnapshot: seed/2%2 == 0,
+		state: pick(rng, alone, alone, aloneKilled),
 		valueBytes: pick(rng, []int{3000}, []int{200, 8000}, []int{10_000}, []int{100_000},
 			[]int{100, 3000, 100_000}, []int{500_000}),
 		writers: pick(rng, 4, 16), hotKey: rng.IntN(3) > 0,

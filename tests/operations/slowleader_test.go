@@ -134,6 +134,12 @@ func TestLeaderStaysWhereAHandoverIsNotWanted(t *testing.T) {
 			moveAway(c, leader)
 			return c
 		},
+		"confirmed by the operator": func(t *testing.T) *process.Cluster {
+			c, leader := startLinked(t, 3)
+			moveAway(c, leader)
+			makeLeader(t, "", c, leader)
+			return c
+		},
 		"chosen by the operator": func(t *testing.T) *process.Cluster {
 			c, leader := startLinked(t, 3)
 			far := c.Members[(slices.Index(c.Members, leader)+1)%3]

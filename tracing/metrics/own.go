@@ -40,7 +40,7 @@ func newOwn(b builder) *Own {
 		RaftLogEntries: b.gauge("sluice_raft_log_entries", "Entries of the raft log kept in memory."),
 		RaftLogBytes:   b.gauge("sluice_raft_log_bytes", "Bytes of the raft log kept in memory."),
 		RaftPastBytes: b.gauge("sluice_raft_log_past_bytes",
-			"Bytes of the raft log that segments keep for members that lag, beyond what is in memory."),
+			"Bytes of the raft log that segments keep for members that may lag, beyond what is in memory."),
 		RaftRereadBytes:   b.counter("sluice_raft_log_reread_bytes_total", "Bytes of the raft log read back from segments."),
 		RaftBacklogBytes:  b.gauge("sluice_raft_backlog_bytes", "Bytes appended to the log and not yet applied."),
 		RaftUnsyncedBytes: b.gauge("sluice_raft_unsynced_bytes", "Bytes applied and not yet synced on this member."),

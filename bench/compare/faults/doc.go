@@ -40,7 +40,7 @@
 //   - has a put p50 via healthy members that is over 1.5 times etcd's, and over 20 ms higher;
 //   - fails over twice as many calls via healthy members as etcd, plus 40 a run;
 //   - serves under 0.85 of the puts that it serves untraced;
-//   - has over a quarter of that p50 in leader-stutters, leader-distant or leader-link-narrow, which last 30 s;
+//   - has over a quarter of that p50 and over 10 ms in leader-stutters, -distant or -link-narrow, which last 30 s;
 //   - fails any call in none, rolling-restart or leader-pauses, or takes 1 s to stop;
 //   - fails a call via a healthy member in leader-killed, leader-vanishes or leader-hears-no-peer;
 //   - fails over a tenth of etcd's calls in leader-disk-stalls, or more than etcd with all endpoints in

@@ -182,7 +182,7 @@ func stopsArePrompt(c Comparison) string {
 }
 
 func handsOver(c Comparison) string {
-	if ours, theirs := c.median(Sluice), c.median(Etcd); c.has(Etcd) && 4*ours > theirs {
+	if ours, theirs := c.median(Sluice), c.median(Etcd); c.has(Etcd) && ours > latencyNoise/2 && 4*ours > theirs {
 		return fmt.Sprintf("slow leader: the put p50 via healthy members is %v, over a quarter of etcd's %v", ours, theirs)
 	}
 	return ""

@@ -71,6 +71,13 @@ func TestHealthyFiguresPassEveryRow(t *testing.T) {
 	}
 }
 
+func TestSlowLeaderMustCostAQuarterOfEtcds(t *testing.T) {
+	checkRules(t, []ruleCase{
+		{"leader-distant", "", func(o *outcome) { o.medians(50, 200) }},
+		{"leader-distant", "slow leader", func(o *outcome) { o.medians(51, 200) }},
+	})
+}
+
 func TestDamageIsAFindingWhateverEtcdDoes(t *testing.T) {
 	const name = "follower-killed"
 	checkRules(t, []ruleCase{

@@ -1,6 +1,7 @@
 package leadership
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,9 +61,9 @@ func (c *Controller) serveMeasure([]byte) ([]byte, error) {
 	for i, p := range all {
 		if len(p.small) > 0 {
 			r.Delays[others[i].ID] = p.mean()
-			r.Capacity.BytesPerSecond = max(r.Capacity.BytesPerSecond, p.bytesPerSecond())
 		}
 	}
+	r.Capacity.BytesPerSecond = bandwidth(all)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -114,9 +115,19 @@ func (p pings) mean() time.Duration {
 	return sum / count
 }
 
+// bandwidth estimates this member's bandwidth from the pings to its nearest peer. On a congested link, such as a slow
+// leader's, the wait in the queue varies by more than a large ping adds.
+func bandwidth(all []pings) float64 {
+	usable := slices.DeleteFunc(slices.Clone(all), func(p pings) bool { return len(p.small) == 0 })
+	if len(usable) == 0 {
+		return 0
+	}
+	return slices.MinFunc(usable, func(a, b pings) int { return cmp.Compare(a.mean(), b.mean()) }).bytesPerSecond()
+}
+
 // bytesPerSecond estimates the link's bandwidth from the fastest ping of each size, or returns 0 if it cannot.
 func (p pings) bytesPerSecond() float64 {
-	if len(p.large) == 0 {
+	if len(p.large) == 0 || slices.Min(p.large) >= pingTimeout {
 		return 0
 	}
 	return largeBytes / max(slices.Min(p.large)-slices.Min(p.small), transmitMin).Seconds()

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
 	finding "sluice/internal/condition"
@@ -131,11 +130,12 @@ func (c *Controller) survey(ctx context.Context) survey {
 	return s
 }
 
-// fitSuccessors returns the voters that have caught up and are healthy. There is none while a snapshot is being sent,
-// which a new leader would have to send again.
+// fitSuccessors returns the voters that have caught up and are healthy. There is none while a member catches up from
+// the WAL or a snapshot, because a new leader might have to start that again.
 func (c *Controller) fitSuccessors() (ids []uint64) {
+	inMemory, _ := c.cfg.Raft.Log()
 	for id, p := range c.cfg.Raft.Status().Progress {
-		if p.State == tracker.StateSnapshot && !c.cfg.Network.ActiveSince(id).IsZero() {
+		if id != c.env.ID && p.Match+1 < inMemory && !c.cfg.Network.ActiveSince(id).IsZero() {
 			return nil
 		}
 	}
@@ -153,14 +153,15 @@ func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	log.Warn("transferring leadership because this member is slow",
 		zap.Duration("quorum-delay", m.ours), zap.Duration("transferee-quorum-delay", m.theirs))
 	// A slow member may learn late that its transfer has succeeded.
-	if err := c.transfer(ctx, term, m.to); err != nil {
+	err := c.transfer(ctx, term, m.to)
+	now := time.Now()
+	c.handedOver.Store(&pastHandover{at: now, pause: m.pause}) // a failed attempt has also held up writes
+	if err != nil {
 		if ctx.Err() == nil {
 			log.Warn("leadership transfer failed", zap.Error(err))
 		}
 		return
 	}
-	now := time.Now()
-	c.handedOver.Store(&pastHandover{at: now, pause: m.pause})
 	c.countStepDown("slow")
 	successor, _ := c.cfg.Network.Members().Get(m.to)
 	notice := finding.Notice.At(finding.Info,

@@ -141,15 +141,16 @@ func (c *slowCore) choose() { *c = slowCore{chosen: true} }
 
 // wantsSurvey takes a hint, which is a single sample of the leader's delay.
 func (c *slowCore) wantsSurvey(now, hint time.Duration) bool {
+	grown := hint >= worseBy*max(c.hint, savingMin)
 	switch {
 	case c.previous != nil:
 		return true
 	case hint < savingMin && (!c.chosen || c.accepted > 0):
 		return false
-	case now < c.next && hint < worseBy*max(c.hint, savingMin):
+	case now < c.next && !grown:
 		return false
 	}
-	if now > c.next+surveyPauseMax {
+	if grown || now > c.next+surveyPauseMax {
 		c.pause = 0
 	}
 	c.hint = hint

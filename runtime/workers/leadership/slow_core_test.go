@@ -243,3 +243,37 @@ func TestRoomIsWhatTheLimitAndTheMachineLeave(t *testing.T) {
 		}
 	}
 }
+
+func TestQueueOnTheLeadersLinkDoesNotPassForBandwidth(t *testing.T) {
+	congested := pings{small: []time.Duration{230 * ms, 260 * ms}, large: []time.Duration{220 * ms}}
+	narrow := pings{small: []time.Duration{ms}, large: []time.Duration{21 * ms}}
+	failing := pings{small: []time.Duration{pingTimeout}, large: []time.Duration{pingTimeout}}
+	if got := bandwidth([]pings{congested, {}, narrow}); int(got+0.5) != largeBytes*50 {
+		t.Errorf("got %.0f bytes a second, want %d", got, largeBytes*50)
+	}
+	if got := bandwidth([]pings{failing}); got != 0 {
+		t.Errorf("failed pings give %.0f bytes a second", got)
+	}
+}
+
+func TestThrottledLeaderNeedsItsWholeLimit(t *testing.T) {
+	u := Usage{CPU: 50 * ms, Throttled: 200 * ms, Cores: 0.2}
+	if got := u.loadSince(Usage{}, time.Second).Cores; got != u.Cores {
+		t.Errorf("its load is %v cores, want %v", got, u.Cores)
+	}
+}
+
+func TestMissedSurveyOfANewFaultIsSoonRepeated(t *testing.T) {
+	m, at, _ := play(new(slowCore), 2*time.Hour, func(now time.Duration) survey {
+		switch {
+		case now < time.Hour:
+			return surveyOf(20*ms, 20*ms, 20*ms)
+		case now < time.Hour+3*time.Second:
+			return surveyOf(200*ms, 20*ms, 20*ms).withFit()
+		}
+		return surveyOf(200*ms, 20*ms, 20*ms)
+	})
+	if m.to == 0 || at > time.Hour+10*time.Second {
+		t.Errorf("moves to %d at %v", m.to, at)
+	}
+}

@@ -16,6 +16,7 @@ const coresMin = 0.25
 // Usage is a reading of a member's counters.
 type Usage struct {
 	CPU       time.Duration // of the process
+	Throttled time.Duration // by its CPU limit
 	Idle      time.Duration // of all cores of the machine
 	Cores     float64       // the most that the process may use
 	SentBytes float64       // to its peers
@@ -27,7 +28,8 @@ func ProcessUsage(sentBytes func() float64) func() Usage {
 	return func() Usage {
 		cpu := meter.Read()
 		cores := float64(min(cpu.Procs, goruntime.NumCPU()))
-		u := Usage{CPU: cpu.Used, Cores: min(cores, cmp.Or(meter.Limit(), cores)), SentBytes: sentBytes()}
+		cores = min(cores, cmp.Or(meter.Limit(), cores))
+		u := Usage{CPU: cpu.Used, Throttled: cpu.Throttled, Cores: cores, SentBytes: sentBytes()}
 		if proc, err := procfs.NewDefaultFS(); err == nil {
 			stat, _ := proc.Stat() // without it, no core counts as idle
 			u.Idle = time.Duration((stat.CPUTotal.Idle + stat.CPUTotal.Iowait) * float64(time.Second))
@@ -37,10 +39,14 @@ func ProcessUsage(sentBytes func() float64) func() Usage {
 }
 
 func (u Usage) loadSince(before Usage, elapsed time.Duration) resources {
-	return resources{
+	load := resources{
 		Cores:          (u.CPU - before.CPU).Seconds() / elapsed.Seconds(),
 		BytesPerSecond: (u.SentBytes - before.SentBytes) / elapsed.Seconds(),
 	}
+	if u.Throttled > before.Throttled { // its bursts need the whole limit, whatever the mean
+		load.Cores = max(load.Cores, u.Cores)
+	}
+	return load
 }
 
 // coresSince returns how many cores the process could have used.
