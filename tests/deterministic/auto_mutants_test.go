@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
+func joinMutants() []mutant {
 	const dir = "runtime/start/join/"
-	for _, m := range []mutant{{
+	return []mutant{{
 		name: "a majority of empty members founds a cluster",
 		file: dir + "core_found.go", old: "len(causes) > 0", new: "len(causes) >= len(all)",
 		want: "founded a cluster although m. has data",
@@ -28,7 +28,11 @@ func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
 		name: "a member waits for a first state that is lost",
 		file: dir + "catchup.go", old: "return lostError{}", new: "return nil",
 		want: "no progress",
-	}} {
+	}}
+}
+
+func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
+	for _, m := range joinMutants() {
 		t.Run(m.name, func(t *testing.T) {
 			m.expectFound(t, "TestMembersFindTheirPlace", fmt.Sprint("-auto-seeds=", max(*autoSeeds, 1000)),
 				"-violation="+m.want)

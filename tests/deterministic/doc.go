@@ -42,6 +42,7 @@
 // membership changes keep the invariants of package roles, and that scrubbing finds a damaged minority and fences no
 // sound member. The generated states follow faults, slow links, a slow disk, tight volumes or concurrent membership
 // changes. With -mutants, the tests remove one safeguard at a time from a copy of the source, and must find a violation.
+// Without the flag, a test checks that the text which each mutant replaces occurs exactly once in its file.
 //
 // # Founding and joining
 //

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 )
 
@@ -25,8 +26,16 @@ type mutant struct {
 	want           string  // pattern of the violation
 }
 
-func TestSearchFindsRemovedSafeguards(t *testing.T) {
-	for _, m := range []mutant{{
+// TestEveryMutantMatchesTheSource runs without -mutants and builds nothing. Add every new table to it.
+func TestEveryMutantMatchesTheSource(t *testing.T) {
+	for _, m := range slices.Concat(generalMutants(), unsyncedMutants(), repeatMutants(), electionMutants(),
+		joinMutants(), roleMutants(), scrubMutants(), pacerMutants()) {
+		t.Run(m.name, func(t *testing.T) { m.overlay(t) })
+	}
+}
+
+func generalMutants() []mutant {
+	return []mutant{{
 		name: "vote requests do not wait for the disk",
 		file: "stages/replicate/ready.go", old: "deferVoteRequests(rd.Messages)", new: "rd.Messages",
 		outcomesOnly: true, want: "two leaders|divergence",
@@ -87,7 +96,11 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		name: "a new leader does not extend leases",
 		file: "stages/expire/core_checkpoint.go", old: "grace := 2 * c.electionTimeout", new: "grace := int64(0)",
 		want: "ended early",
-	}} {
+	}}
+}
+
+func TestSearchFindsRemovedSafeguards(t *testing.T) {
+	for _, m := range generalMutants() {
 		t.Run(m.name, func(t *testing.T) {
 			m.expectFound(t, "TestClusterStaysSafeAndRecovers", fmt.Sprint("-seeds=", max(*seeds, 1000)),
 				fmt.Sprint("-outcomes-only=", m.outcomesOnly))
@@ -95,10 +108,10 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 	}
 }
 
-func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
+func unsyncedMutants() []mutant {
 	const core, ready = "stages/replicate/core_unsynced.go", "stages/replicate/ready.go"
 	const deposed, unsynced = "TestReplacedEntriesDoNotCountAsSynced", "ahead of its WAL|before (it was|they were) durable"
-	for _, m := range []mutant{{
+	return []mutant{{
 		name: "responses do not wait for the sync",
 		file: ready, old: "\tc.answer(&a)\n", new: "c.answer(&a)\nif a.Snapshot == nil && a.HardState == nil {\n" +
 			"c.respond(a.Responses)\na.Responses = nil\n}\n",
@@ -139,7 +152,11 @@ func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 		name: "unsynced entries are not limited",
 		file: core, old: "l.synced.bytesAfter-rest > bytesMax", new: "false",
 		want: "its limit is",
-	}} {
+	}}
+}
+
+func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
+	for _, m := range unsyncedMutants() {
 		t.Run(m.name, func(t *testing.T) {
 			m.expectFound(t, cmp.Or(m.scenario, "TestClusterStaysSafeAndRecovers"), fmt.Sprint("-seeds=", max(*seeds, 5000)),
 				fmt.Sprint("-outcomes-only=", m.outcomesOnly))
@@ -147,10 +164,10 @@ func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 	}
 }
 
-func TestSearchFindsRemovedSafeguardsOfRepeatedProposals(t *testing.T) {
+func repeatMutants() []mutant {
 	const bound, held = "stages/replicate/core_bound.go", "stages/replicate/held.go"
 	const ready = "stages/replicate/ready.go"
-	for _, m := range []mutant{{
+	return []mutant{{
 		name: "a forwarded proposal has no term",
 		file: bound, old: " Term: new(status.GetTerm()),", new: "",
 	}, {
@@ -182,7 +199,11 @@ func TestSearchFindsRemovedSafeguardsOfRepeatedProposals(t *testing.T) {
 		name: "a queued proposal reaches a member that was rolled back",
 		file: "tests/deterministic/repeats_test.go", old: "reader == nil || reader.program != honoursTerms ||",
 		new: "reader == nil ||",
-	}} {
+	}}
+}
+
+func TestSearchFindsRemovedSafeguardsOfRepeatedProposals(t *testing.T) {
+	for _, m := range repeatMutants() {
 		t.Run(m.name, func(t *testing.T) {
 			m.want = "applied before"
 			m.expectFound(t, "TestNoRequestTakesEffectTwice", fmt.Sprint("-seeds=", max(*seeds, 8000)), "-outcomes-only")
@@ -190,14 +211,18 @@ func TestSearchFindsRemovedSafeguardsOfRepeatedProposals(t *testing.T) {
 	}
 }
 
-func TestSearchFindsRemovedSafeguardsOfElections(t *testing.T) {
-	m := mutant{
+func electionMutants() []mutant {
+	return []mutant{{
+		name: "neither candidate of a split vote backs off",
 		file: "stages/replicate/core_election.go", old: "min(failed, outrankedDoublings)", new: "0",
 		want: "no write was applied",
+	}}
+}
+
+func TestSearchFindsRemovedSafeguardsOfElections(t *testing.T) {
+	for _, m := range electionMutants() {
+		t.Run(m.name, func(t *testing.T) { m.expectFound(t, "TestSlowVoterDoesNotSplitEveryVote", "-states=400") })
 	}
-	t.Run("neither candidate of a split vote backs off", func(t *testing.T) {
-		m.expectFound(t, "TestSlowVoterDoesNotSplitEveryVote", "-states=400")
-	})
 }
 
 // expectFound runs test with the change applied, and fails unless it reports the wanted violation.
@@ -213,7 +238,8 @@ func (m mutant) expectFound(t *testing.T, test string, flags ...string) {
 	t.Logf("%s", found)
 }
 
-// overlay writes the changed source files and returns the argument for the go command's -overlay flag.
+// overlay writes the changed source files and returns the argument for the go command's -overlay flag. It fails
+// unless each old text occurs exactly once in its file.
 func (m mutant) overlay(t *testing.T) string {
 	check := func(err error) {
 		t.Helper()

@@ -225,13 +225,17 @@ func TestPacedJobsEndAndKeepUp(t *testing.T) {
 	}
 }
 
-func TestSearchFindsRemovedSafeguardsOfPacing(t *testing.T) {
+func pacerMutants() []mutant {
 	const core = "internal/pacer/core.go"
-	for _, m := range []mutant{
+	return []mutant{
 		{name: "no job is urgent", file: core, old: "need.Urgent || ", want: "falls behind"},
 		{name: "room is ignored", file: core, old: "float64(need.RoomBytes) <", new: "math.Inf(1) <", want: "NOSPACE"},
 		{name: "an idle log is protected", file: core, old: " || now-c.syncedAt >= idleAfter", want: "no entries"},
-	} {
+	}
+}
+
+func TestSearchFindsRemovedSafeguardsOfPacing(t *testing.T) {
+	for _, m := range pacerMutants() {
 		t.Run(m.name, func(t *testing.T) { m.expectFound(t, "TestPacedJobsEndAndKeepUp") })
 	}
 }

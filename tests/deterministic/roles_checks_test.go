@@ -144,9 +144,9 @@ func (s *rolesSimulation) replacementPossible() bool {
 	return leader && standby && live >= quorumOf(current.voters) && (dead || len(current.voters)%2 == 0)
 }
 
-func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
+func roleMutants() []mutant {
 	const core, guard = "runtime/workers/roles/core.go", "stages/replicate/guard.go"
-	for _, m := range []mutant{{
+	return []mutant{{
 		name: "a deposed leader forwards its change",
 		file: guard, old: "!c.leads() || c.node.BasicStatus().GetTerm() != g.Term", new: "false",
 		want: "another term",
@@ -170,7 +170,11 @@ func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
 		name: "the leader is the only witness",
 		file: core, old: "witnesses(o, m.ID, limit) < quorum(health.Voters)", new: "false",
 		want: "witnesses",
-	}} {
+	}}
+}
+
+func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
+	for _, m := range roleMutants() {
 		t.Run(m.name, func(t *testing.T) {
 			m.expectFound(t, "TestAutomaticMembershipChangesAreSafe", fmt.Sprint("-role-seeds=", max(*roleSeeds, 500)))
 		})

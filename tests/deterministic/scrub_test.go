@@ -61,9 +61,9 @@ func TestScrubbingFencesOnlyDamagedMinorities(t *testing.T) {
 	}
 }
 
-func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
+func scrubMutants() []mutant {
 	const core, judge = "runtime/workers/scrub/core.go", "runtime/workers/scrub/judge.go"
-	for _, m := range []mutant{{
+	return []mutant{{
 		name: "any two voters are a majority",
 		file: judge, old: "max(majority, witnessesMin)", new: "witnessesMin",
 		want: "which is sound|unfenced voters|no progress in scrubbing",
@@ -75,7 +75,11 @@ func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
 		name: "any pass lifts a fence",
 		file: core, old: "case j.confirms(own):", new: "case j.confirms(own) || own.Fenced:",
 		want: "still damaged",
-	}} {
+	}}
+}
+
+func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
+	for _, m := range scrubMutants() {
 		t.Run(m.name, func(t *testing.T) {
 			m.expectFound(t, "TestScrubbingFences", fmt.Sprint("-scrub-seeds=", max(*scrubSeeds, 200)))
 		})
