@@ -67,13 +67,15 @@
 // compaction must keep up, and pacing must neither exhaust the quota nor delay a member that takes no entries.
 //
 // The model leaves out defragmentation, orderly stops, the HTTP transport, lease checkpoints and the forwarding of
-// renewals. Only the main scenario has watches and leases. Only the WAL loses unsynced data: database and snapshot
-// files are real, and a database commit is atomic. A task that would block on a commit makes a stalled WAL catch up.
+// renewals. Watches and leases run only in the main scenario, and in one that replaces a leader which still renews
+// leases. Only the WAL loses unsynced data: database and snapshot files are real, and a database commit is atomic. A
+// task that would block on a commit makes a stalled WAL catch up.
 //
 // # Longer runs
 //
 //	go test ./tests/deterministic -run StaysSafe -seeds 100000 -timeout 3h
 //	go test ./tests/deterministic -run 'TakesEffectTwice|SurviveTheLeaders' -seeds 20000 -timeout 1h
+//	go test ./tests/deterministic -run LastTheirTTL -seeds 8000 -timeout 1h
 //	go test ./tests/deterministic -run MajorityServes -states 10000 -v
 //	go test ./tests/deterministic -run AutomaticMembership -role-seeds 1000
 //	go test ./tests/deterministic -run FindTheirPlace -auto-seeds 20000 -timeout 2h -v

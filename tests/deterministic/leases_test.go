@@ -3,6 +3,7 @@ package deterministic
 import (
 	"encoding/binary"
 	"slices"
+	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -68,12 +69,15 @@ func (l *leaseClient) run(p *process) {
 }
 
 func (l *leaseClient) renew(leader *process) {
-	sent := l.now
+	sent, deposed := l.now, leader.stepped.Raft().Standing().Term < l.newestTerm
 	leader.do(func() error {
 		return leader.expire.Renew(l.id, func(err error) {
 			if err == nil {
 				l.trace(leader.name, "renewed lease", uint64(l.id))
 				l.counts.renewals++
+				if deposed {
+					l.counts.deposedRenewals++
+				}
 				l.renewed = max(l.renewed, sent)
 				l.check()
 			}
@@ -91,5 +95,61 @@ func (l *leaseClient) end() {
 func (l *leaseClient) check() {
 	if l.ended != 0 && l.ended < l.renewed+leaseTTL {
 		l.fail("lease %d ended early: at %v, although it was renewed at %v", l.id, l.ended, l.renewed)
+	}
+}
+
+// deposeUnnoticed elects a successor at once, while this leader hears no peer. It goes on renewing leases until its
+// quorum check fails, up to two election timeouts later.
+func (p *process) deposeUnnoticed() {
+	s := p.sim
+	successor := pick(s.rng, slices.DeleteFunc(s.running(), func(other *process) bool { return other == p })...)
+	for _, other := range s.members {
+		s.link(other, p.member).cutUntil = s.now + 3*election
+	}
+	if s.chance(0.5) {
+		p.do(func() error { return p.stepped.Raft().Transfer(s.ctx, successor.id) })
+		return
+	}
+	for _, other := range s.members {
+		s.link(p.member, other).cutUntil = s.now + 3*election
+	}
+	successor.campaign()
+}
+
+// deposeRenewingLeaders repeats deposeUnnoticed in an otherwise healthy cluster, and leaves each successor the time to
+// expire the leases. The main scenario seldom gets as far: after a partition alone, the election takes about as long as
+// the old leader needs to step down.
+func (s *simulation) deposeRenewingLeaders() (err error) {
+	defer s.finish(&err)
+	s.draw()
+	s.addFounders(3)
+	s.hazards, s.healAt = hazards{}, 24*election
+	s.drawReaders()
+	for _, m := range s.members {
+		m.start()
+	}
+	s.runFor(4 * election)
+	for s.err == nil && s.now < s.healAt-4*election {
+		if leader := s.newestLeader(); leader != nil {
+			leader.deposeUnnoticed()
+		}
+		s.runFor(4*election + s.upTo(2*election))
+	}
+	s.runFor(max(s.healAt-s.now, 0))
+	s.heal()
+	s.awaitReaders()
+	return nil
+}
+
+func TestRenewalsByADeposedLeaderLastTheirTTL(t *testing.T) {
+	r := newRunner(t)
+	for seed := *firstSeed; seed < *firstSeed+max(*seeds/4, 3); seed++ {
+		if _, err := r.runWith(seed, (*simulation).deposeRenewingLeaders); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+	t.Logf("%+v", r.counts)
+	if r.counts.deposedRenewals == 0 {
+		t.Error("no deposed leader renewed a lease")
 	}
 }

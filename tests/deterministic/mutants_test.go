@@ -95,15 +95,15 @@ func generalMutants() []mutant {
 	}, {
 		name: "a new leader does not extend leases",
 		file: "stages/expire/core_checkpoint.go", old: "grace := 2 * c.electionTimeout", new: "grace := int64(0)",
-		want: "ended early",
+		scenario: "TestRenewalsByADeposedLeaderLastTheirTTL", want: "ended early",
 	}}
 }
 
 func TestSearchFindsRemovedSafeguards(t *testing.T) {
 	for _, m := range generalMutants() {
 		t.Run(m.name, func(t *testing.T) {
-			m.expectFound(t, "TestClusterStaysSafeAndRecovers", fmt.Sprint("-seeds=", max(*seeds, 1000)),
-				fmt.Sprint("-outcomes-only=", m.outcomesOnly))
+			m.expectFound(t, cmp.Or(m.scenario, "TestClusterStaysSafeAndRecovers"),
+				fmt.Sprint("-seeds=", max(*seeds, 1000)), fmt.Sprint("-outcomes-only=", m.outcomesOnly))
 		})
 	}
 }

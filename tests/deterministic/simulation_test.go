@@ -69,6 +69,7 @@ type counts struct {
 	changes, strictChanges, denials               int
 	events, notifications, resumptions, compacted int
 	renewals, expiries, backups                   int
+	deposedRenewals                               int // acknowledged, although sent after the next election
 	repliesAhead, crashesAhead                    int // of a member that has applied entries before its own sync
 }
 
