@@ -362,7 +362,10 @@ func (m *testMember) LeaderChanged() <-chan struct{} { return nil }
 func (m *testMember) StallChanged() <-chan struct{}  { return nil }
 func (m *testMember) Stalled() error                 { return nil }
 
-func (m *testMember) MoveLeader(ctx context.Context, _ uint64) error {
+func (m *testMember) MoveLeader(ctx context.Context, target uint64) error {
+	if target == m.Leader() {
+		return nil
+	}
 	<-ctx.Done()
 	return ctx.Err()
 }
