@@ -34,7 +34,7 @@ var commands = []host.Command{
 	{Name: "compare fleet", Summary: "run the load of a Kubernetes cluster", Run: fleet.Run},
 	{Name: "compare idle", Summary: "measure three idle members", Run: idle.Run},
 	{Name: "compare latency", Summary: "measure put latency at fixed rates", Run: latency.Run},
-	{Name: "compare lifecycle", Summary: "found a cluster and replace a member", Run: lifecycle.Run},
+	{Name: "compare lifecycle", Summary: "found a cluster, and restart and replace a member", Run: lifecycle.Run},
 	{Name: "compare lists", Summary: "measure consistent lists through kube-apiserver", Run: controlplane.Lists},
 	{Name: "compare shapes", Summary: "look for unusual loads that cost more than on etcd", Run: shapes.Run},
 	{Name: "compare stalls", Summary: "measure latency on volumes that stall", Run: stalls.Run},

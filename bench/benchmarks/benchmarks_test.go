@@ -32,6 +32,7 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"stalls --only 1h":            "unknown scenario",
 		"lists --duration 1ms":        "--duration must be",
 		"tracing --only none":         "unknown load",
+		"lifecycle --members 2":       "--members must be",
 		"idle --duration 0s":          "--duration must be",
 	} {
 		h := host.Host{Stdout: io.Discard, Stderr: io.Discard, Commands: commands}

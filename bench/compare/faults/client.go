@@ -39,6 +39,7 @@ type client struct {
 	path    path
 	members []*member
 	share   float64
+	terms   *terms
 	lease   clientv3.LeaseID
 	abandon context.CancelFunc // fails the calls in flight
 
@@ -50,20 +51,22 @@ type client struct {
 	lastPut, lastRead time.Time // when the latest successful ones were due
 }
 
-// newClients connects the clients of a load. The one with all endpoints sends twice as much as a pinned one.
+// newClients connects the clients of a load. The one with all endpoints sends two fifths of it.
 func newClients(c *cluster, l load, faulty *member) (clients []*client, err error) {
 	if l.saturating {
 		clients = []*client{{name: "leader", path: viaFaulty, members: c.members[:1], share: 1}}
 	} else {
+		pinned := 0.6 / float64(len(c.members))
 		clients = []*client{
 			{name: "all", path: viaAll, members: c.members, share: 0.4},
-			{name: faulty.Name, path: viaFaulty, members: []*member{faulty}, share: 0.2},
+			{name: faulty.Name, path: viaFaulty, members: []*member{faulty}, share: pinned},
 		}
 		for _, m := range c.peers(faulty) {
-			clients = append(clients, &client{name: m.Name, path: viaHealthy, members: []*member{m}, share: 0.2})
+			clients = append(clients, &client{name: m.Name, path: viaHealthy, members: []*member{m}, share: pinned})
 		}
 	}
 	for _, each := range clients {
+		each.terms = &c.terms
 		each.Client, err = c.connect(each.members)
 		if err != nil {
 			return nil, err
@@ -127,7 +130,10 @@ func (c *client) send(ctx, sending context.Context, l load, first time.Time, inF
 		_ = plan.Run(ctx, func(ctx context.Context, call loop.Call) error { // it fails only if ctx ends
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
-			_, err := c.Do(ctx, op(call.N))
+			response, err := c.Do(ctx, op(call.N))
+			if put := response.Put(); put != nil {
+				c.terms.observe(put.Header.RaftTerm, time.Now())
+			}
 			return err
 		}, func(o loop.Outcome) { c.record(o, op(o.N)) })
 	}

@@ -30,21 +30,19 @@ const (
 	follower
 )
 
-const (
-	memberCount          = 3
-	clientPort, peerPort = 2379, 2380
-)
+const clientPort, peerPort = 2379, 2380
 
-// cluster is three members on a network of their own.
+// cluster is a set of members on a network of their own.
 type cluster struct {
 	network  *network.Network
 	members  []*member // once started, the first leader comes first
 	cleanups []func() error
+	terms    terms
 }
 
 // start founds the cluster and waits until every member serves. The caller must call close even after an error.
 func (c *cluster) start(ctx context.Context, s setup) (err error) {
-	c.network, err = network.New(memberCount)
+	c.network, err = network.New(s.members)
 	if err != nil {
 		return err
 	}
@@ -52,7 +50,7 @@ func (c *cluster) start(ctx context.Context, s setup) (err error) {
 		c.network.Close()
 		return nil
 	})
-	for i := range memberCount {
+	for i := range s.members {
 		err = c.launch(s, network.Host(i+1))
 		if err != nil {
 			return err
@@ -77,7 +75,7 @@ func describe(s setup, host network.Host) *process.Daemon {
 		Program: s.program, Name: name(host), Dir: filepath.Join(s.dir, name(host), "data"),
 		Client: host.URL(clientPort), Peer: host.URL(peerPort),
 	}
-	for peer := network.Host(1); peer <= memberCount; peer++ {
+	for peer := network.Host(1); peer <= network.Host(s.members); peer++ {
 		if peer != host {
 			d.Others = append(d.Others, name(peer)+"="+peer.URL(peerPort))
 		}

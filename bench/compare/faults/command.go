@@ -21,7 +21,7 @@ import (
 
 const usage = `Usage: %s compare faults [flags]
 
-Applies one fault at a time to three members under a steady load, and measures failed calls, latency, memory, peer ` +
+Applies one fault at a time to a cluster under a steady load, and measures failed calls, latency, memory, peer ` +
 	`traffic and CPU time. It fails if Sluice breaks one of the rules in go doc ./bench/compare/faults. Needs Linux.`
 
 // Run is the command.
@@ -31,6 +31,8 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	pattern := f.String("run", "", "run only the rows whose name matches this regular `expression`")
 	list := f.Bool("list", false, "print the names of the rows and exit")
 	beside := f.String("beside", "etcd,baseline,untraced", "the `runs` to compare Sluice with, or none")
+	limited := f.Bool("memory-limited", false, "give every member a memory limit of 256 MiB")
+	f.IntVar(&plan.Members, "members", 3, "`number` of members: 3 or 5")
 	f.IntVar(&plan.Count, "count", 1, "`number` of runs of each row")
 	f.IntVar(&plan.Parallel, "parallel", 1, "`number` of clusters at a time; each takes up to 1 GiB of memory")
 	f.StringVar(&plan.Logs, "logs", "", "keep the members' logs in this `directory`")
@@ -42,8 +44,14 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	if plan.Count < 1 || plan.Parallel < 1 {
 		err = errors.Join(err, errors.New("--count and --parallel must be at least 1"))
 	}
+	if plan.Members != 3 && plan.Members != 5 {
+		err = errors.Join(err, errors.New("--members must be 3 or 5"))
+	}
 	if err = errors.Join(errRows, err); err != nil {
 		return flags.Invalid(err)
+	}
+	for i := range rows {
+		rows[i].load.memoryLimited = rows[i].load.memoryLimited || *limited
 	}
 	out := term.NewWriter(h.Stdout)
 	if *list {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestBadArgumentsAreUsageErrors(t *testing.T) {
-	for _, arg := range []string{"--run=no-such-row", "--run=(", "--beside=other", "--count=0", "--soak"} {
+	for _, arg := range []string{"--run=no-such-row", "--run=(", "--beside=other", "--count=0", "--members=4", "--soak"} {
 		err := Run(t.Context(), host.Host{Stdout: io.Discard}, []string{arg})
 		if _, ok := errors.AsType[flags.UsageError](err); !ok {
 			t.Errorf("%s: got %v, want a usage error", arg, err)

@@ -1,12 +1,12 @@
-// Package faults measures what a fault costs. Each row applies one fault to three members under a steady load.
+// Package faults measures what a fault costs. Each row applies one fault to a cluster under a steady load.
 //
 //	go run ./bench compare faults --list
 //	go run ./bench compare faults --run 'leader-(pauses|killed)' --count 10 --beside none --parallel 3
 //	go run ./bench compare faults --run long/ --beside baseline
 //
 // The load is an open loop of 100 puts of 1 KiB to new keys and 100 linearizable reads a second, with deadlines of 5 s.
-// Four of etcd's Go clients send it, with their default settings. One is pinned to each member and sends a fifth, and
-// one has all endpoints. Each watches all puts and renews a lease of 10 s. The load starts a second before the fault,
+// etcd's Go clients send it, with their default settings. One has all endpoints and sends two fifths, and one is pinned
+// to each member. Each watches all puts and renews a lease of 10 s. The load starts a second before the fault,
 // and ends when every client is served again, or 30 s after the fault. A fault lasts 10 s unless stated:
 //
 //   - rolling-restart: SIGTERM and a new start for each member, 2 s apart. The leader is last, and counts as faulty.
@@ -14,8 +14,10 @@
 //     member at its address.
 //   - killed, pauses, freezes, stutters: SIGKILL, or SIGSTOP for 3 s, for 0.3 s in every 2 s, or for 80 ms in 100.
 //   - disk-slow, disk-stalls: syncs take 100 ms longer, or none returns for 30 s.
-//   - long/: a stall of 5 minutes, with 1,000 reads a second and a memory limit of 256 MiB. These rows run only if
-//     --run contains "long/".
+//     In disk-stalls-busy, none returns for 35 s, under 350 puts and 350 reads a second.
+//   - none, all-distant: for 25 s, there is no fault, or all members are a round trip of 100 ms apart.
+//   - long/: a stall lasts 5 minutes, with 1,000 reads a second and a memory limit of 256 MiB. The other rows last 30
+//     minutes. They run only if --run contains "long/".
 //   - vanishes: all packets are dropped, including the clients'. The process keeps running.
 //   - distant, link-narrow, loses: the member's link to its peers has a round trip of 100 ms, carries 2.5 Mbit/s each
 //     way (a follower's, 1 Mbit/s) with a buffer of 250 ms, or loses that percentage of the packets.
@@ -41,7 +43,10 @@
 //   - fails over twice as many calls via healthy members as etcd, plus 40 a run;
 //   - serves under 0.85 of the puts that it serves untraced;
 //   - has over a quarter of that p50 and over 10 ms in leader-stutters, -distant or -link-narrow, which last 30 s;
-//   - fails any call in none, rolling-restart or leader-pauses, or takes 1 s to stop;
+//   - does not change its leader once and within 10 s in those three rows, or changes it in none, all-distant or
+//     cpu-limit. The time counts until a client sees the new term in the response to a put;
+//   - fails any call in those three, none, all-distant, rolling-restart, leader-pauses or disk-stalls-busy;
+//   - takes 1 s to stop;
 //   - fails a call via a healthy member in leader-killed, leader-vanishes or leader-hears-no-peer;
 //   - fails over a tenth of etcd's calls in leader-disk-stalls, or more than etcd with all endpoints in
 //     follower-removed.

@@ -59,6 +59,11 @@ func shape(link network.Link) fault {
 	}
 }
 
+func separateAll(_ context.Context, c *cluster, _ *member) error {
+	c.network.Shape(network.AllMembers, network.Link{RoundTrip: 100 * time.Millisecond})
+	return nil
+}
+
 func unplug(_ context.Context, c *cluster, m *member) error {
 	c.network.Unplug(m.host)
 	return nil
@@ -109,7 +114,7 @@ func moveLeader(times int) fault {
 			err := retry(ctx, "move the leader", func(ctx context.Context) error {
 				i, err := c.findLeader(ctx)
 				if err == nil {
-					_, err = c.members[i].admin.MoveLeader(ctx, c.members[(i+1)%memberCount].id)
+					_, err = c.members[i].admin.MoveLeader(ctx, c.members[(i+1)%len(c.members)].id)
 				}
 				return err
 			})

@@ -44,6 +44,7 @@ type Plan struct {
 	Sluice, Etcd    string // programs
 	Beside          []Side
 	Count, Parallel int
+	Members         int
 	Host            machine.Host
 	Dir, Logs       string // for temporary files, and for the members' logs
 }
@@ -144,7 +145,7 @@ func (p Plan) runJob(ctx context.Context, j *job) (result Result, err error) {
 	if ctx.Err() != nil {
 		return result, ctx.Err()
 	}
-	s := setup{row: j.row, side: j.side, program: p.Sluice, host: p.Host}
+	s := setup{row: j.row, side: j.side, program: p.Sluice, members: p.Members, host: p.Host}
 	if j.side == Etcd {
 		s.program = p.Etcd
 	}

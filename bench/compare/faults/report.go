@@ -61,6 +61,17 @@ func (r Result) cells() []string {
 	}
 }
 
+// appendTimes adds a note that lists the times, unless there is none.
+func appendTimes(notes []string, note string, times []time.Duration) []string {
+	if len(times) == 0 {
+		return notes
+	}
+	for _, t := range times {
+		note += " " + t.Round(10*time.Millisecond).String()
+	}
+	return append(notes, note)
+}
+
 // notes returns the figures that the rules use and the table lacks.
 func (c Comparison) notes() []string {
 	r := c.results[Sluice]
@@ -76,13 +87,8 @@ func (c Comparison) notes() []string {
 		notes = append(notes, fmt.Sprintf("puts %.2f of the untraced", c.throughputRatio()))
 	}
 	for _, side := range []Side{Sluice, Etcd} {
-		var stops []string
-		for _, stop := range c.results[side].stops {
-			stops = append(stops, stop.Round(10*time.Millisecond).String())
-		}
-		if stops != nil {
-			notes = append(notes, fmt.Sprintf("%s stopped in %s", side, strings.Join(stops, " ")))
-		}
+		notes = appendTimes(notes, string(side)+" stopped in", c.results[side].stops)
+		notes = appendTimes(notes, string(side)+" had a new leader after", c.results[side].elections)
 	}
 	for _, crash := range c.results[Etcd].crashes {
 		notes = append(notes, "etcd's "+crash)

@@ -35,6 +35,7 @@ type Result struct {
 	paths           [pathCount]experience
 	acknowledged    int // puts, while the fault lasted
 	stops           []time.Duration
+	elections       []time.Duration // from the fault's start
 
 	peakBytes    int64 // highest anonymous memory of a member
 	peerBytes    int64
@@ -90,6 +91,7 @@ func (r *Result) add(other Result) {
 	}
 	r.acknowledged += other.acknowledged
 	r.stops = append(r.stops, other.stops...)
+	r.elections = append(r.elections, other.elections...)
 	r.peakBytes = max(r.peakBytes, other.peakBytes)
 	r.peerBytes += other.peerBytes
 	r.healingBytes = max(r.healingBytes, other.healingBytes)

@@ -33,6 +33,7 @@ type load struct {
 
 var (
 	usualLoad      = load{putsPerSecond: 100, readsPerSecond: 100, valueBytes: 1 << 10}
+	busyLoad       = load{putsPerSecond: 350, readsPerSecond: 350, valueBytes: 1 << 10}
 	readingLoad    = load{putsPerSecond: 100, readsPerSecond: 1000, valueBytes: 1 << 10, memoryLimited: true}
 	saturatingLoad = load{putsPerSecond: 300, valueBytes: 256, saturating: true}
 )
@@ -58,10 +59,22 @@ func (r Row) baseline() Row { return row(r.Name, leader, nil).under(r.load) }
 
 // Rows returns all rows.
 func Rows() []Row {
-	cpuLimit := row("cpu-limit", leader, nil).lasting(25 * time.Second).under(saturatingLoad)
+	return slices.Concat(equalRows("", 25*time.Second), processRows(), diskRows(), networkRows(),
+		equalRows(LongPrefix, 30*time.Minute))
+}
+
+// equalRows treat all members alike, so no other leader would be faster.
+func equalRows(prefix string, lasts time.Duration) []Row {
+	cpuLimit := row(prefix+"cpu-limit", leader, nil, leaderStays).lasting(lasts).under(saturatingLoad)
 	cpuLimit.millicores = 50
-	return slices.Concat([]Row{row("none", leader, nil, noCallFails), cpuLimit},
-		processRows(), diskRows(), networkRows())
+	return []Row{
+		row(prefix+"none", leader, nil, noCallFails, leaderStays).lasting(lasts), cpuLimit,
+		row(prefix+"all-distant", leader, separateAll, noCallFails, leaderStays).lasting(lasts),
+	}
+}
+
+func slowLeader(name string, f fault) Row {
+	return row(name, leader, f, handsOverOnceAndSoon, handoverHelps, noCallFails).lasting(longer)
 }
 
 func processRows() []Row {
@@ -76,7 +89,7 @@ func processRows() []Row {
 		row("leader-pauses", leader, pause, noCallFails).lasting(3 * time.Second),
 		row("leader-freezes", leader, freezeRepeatedly(300*ms, 2000*ms, usualDuration)),
 		row("follower-freezes", follower, freezeRepeatedly(300*ms, 2000*ms, usualDuration)),
-		row("leader-stutters", leader, freezeRepeatedly(80*ms, 100*ms, longer), handsOver).lasting(longer),
+		slowLeader("leader-stutters", freezeRepeatedly(80*ms, 100*ms, longer)),
 		row("follower-stutters", follower, freezeRepeatedly(80*ms, 100*ms, usualDuration)),
 	}
 }
@@ -86,6 +99,7 @@ func diskRows() []Row {
 		row("leader-disk-slow", leader, slowSyncs(100*time.Millisecond)),
 		row("leader-disk-stalls", leader, stallSyncs, failsATenthOfEtcd).lasting(30 * time.Second),
 		row("follower-disk-stalls", follower, stallSyncs).lasting(30 * time.Second),
+		row("follower-disk-stalls-busy", follower, stallSyncs, noCallFails).lasting(35 * time.Second).under(busyLoad),
 		row(LongPrefix+"leader-disk-stalls", leader, stallSyncs).lasting(5 * time.Minute).under(readingLoad),
 		row(LongPrefix+"follower-disk-stalls", follower, stallSyncs).lasting(5 * time.Minute).under(readingLoad),
 	}
@@ -96,9 +110,9 @@ func networkRows() []Row {
 	return []Row{
 		row("leader-vanishes", leader, unplug, noCallFailsViaHealthy),
 		row("follower-vanishes", follower, unplug),
-		row("leader-distant", leader, distant, handsOver).lasting(longer),
+		slowLeader("leader-distant", distant),
 		row("follower-distant", follower, distant),
-		row("leader-link-narrow", leader, shape(network.Link{BitsPerSecond: 2_500_000}), handsOver).lasting(longer),
+		slowLeader("leader-link-narrow", shape(network.Link{BitsPerSecond: 2_500_000})),
 		row("follower-link-narrow", follower, shape(network.Link{BitsPerSecond: 1_000_000})),
 		row("leader-loses-5", leader, shape(network.Link{Loss: 0.05})),
 		row("leader-loses-20", leader, shape(network.Link{Loss: 0.2})),

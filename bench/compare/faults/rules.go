@@ -20,6 +20,7 @@ const (
 	failuresNoise      = 40
 	throughputRatioMin = 0.85
 	stopMax            = time.Second
+	handoverMax        = 10 * time.Second
 )
 
 // rule returns a finding, or "". A rule that needs a side which has not run finds nothing.
@@ -181,7 +182,19 @@ func stopsArePrompt(c Comparison) string {
 	return counted(len(slow), fmt.Sprintf("stops that took %v or more", stopMax))
 }
 
-func handsOver(c Comparison) string {
+func leaderStays(c Comparison) string {
+	return counted(len(c.results[Sluice].elections), "changes of leader")
+}
+
+func handsOverOnceAndSoon(c Comparison) string {
+	r := c.results[Sluice]
+	if len(r.elections) != r.runs || slices.Max(r.elections) > handoverMax {
+		return fmt.Sprintf("handover: want one in each run within %v, got %v", handoverMax, r.elections)
+	}
+	return ""
+}
+
+func handoverHelps(c Comparison) string {
 	if ours, theirs := c.median(Sluice), c.median(Etcd); c.has(Etcd) && ours > latencyNoise/2 && 4*ours > theirs {
 		return fmt.Sprintf("slow leader: the put p50 via healthy members is %v, over a quarter of etcd's %v", ours, theirs)
 	}

@@ -57,6 +57,9 @@ func checkRules(t *testing.T, cases []ruleCase) {
 	t.Helper()
 	for i, c := range cases {
 		o := healthyOutcome()
+		if slices.Contains([]string{"leader-stutters", "leader-distant", "leader-link-narrow"}, c.row) {
+			o.sluice.elections = []time.Duration{handoverMax}
+		}
 		c.change(o)
 		got := o.compare(rowNamed(t, c.row)).Findings()
 		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], c.want)) {
@@ -76,6 +79,31 @@ func TestSlowLeaderMustCostAQuarterOfEtcds(t *testing.T) {
 		{"leader-distant", "", func(o *outcome) { o.medians(50, 200) }},
 		{"leader-distant", "slow leader", func(o *outcome) { o.medians(51, 200) }},
 	})
+}
+
+func TestOnlyASlowLeaderChangesAndOnlyOnce(t *testing.T) {
+	after := func(elections ...time.Duration) func(*outcome) {
+		return func(o *outcome) { o.sluice.elections = elections }
+	}
+	checkRules(t, []ruleCase{
+		{"leader-distant", "handover", after()},
+		{"leader-distant", "handover", after(handoverMax + 1)},
+		{"leader-distant", "handover", after(time.Second, 2*time.Second)},
+		{"all-distant", "changes of leader", after(time.Second)},
+		{"long/cpu-limit", "changes of leader", after(time.Minute)},
+	})
+}
+
+func TestOnlyNewTermsDuringTheFaultAreElections(t *testing.T) {
+	var seen terms
+	began := time.Now()
+	for second, term := range []uint64{2, 3, 3, 5, 3, 5, 6} {
+		seen.observe(term, began.Add(time.Duration(second)*time.Second))
+	}
+	got := seen.during(window{start: began.Add(2 * time.Second), repaired: began.Add(5 * time.Second)})
+	if !slices.Equal(got, []time.Duration{time.Second}) {
+		t.Errorf("got %v, want one after a second", got)
+	}
 }
 
 func TestDamageIsAFindingWhateverEtcdDoes(t *testing.T) {

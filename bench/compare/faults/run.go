@@ -24,6 +24,7 @@ type setup struct {
 	row       Row
 	side      Side
 	program   string
+	members   int
 	host      machine.Host
 	dir, logs string
 }
@@ -68,6 +69,7 @@ func measure(ctx context.Context, s setup) (result Result, err error) {
 	for _, c := range r.clients {
 		r.result.addCalls(c.path, c.calls, w)
 	}
+	r.result.elections = r.terms.during(w)
 	err = r.verify(ctx)
 	for _, m := range r.members {
 		m.kill()

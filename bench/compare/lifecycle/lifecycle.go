@@ -1,4 +1,4 @@
-// Package lifecycle times the founding of a cluster, and the replacement of a member by hand and by itself.
+// Package lifecycle times the founding of a cluster, the return of a member, and its replacement by hand and by itself.
 package lifecycle
 
 import (
@@ -20,31 +20,41 @@ import (
 	"sluice/internal/sleep"
 )
 
-const about = `Starts three empty members at once, fills them, and replaces a follower while a client writes ` +
-	`through all endpoints. The manual replacement is member remove, add and promote without pauses. Sluice then ` +
-	`replaces the member again with --initial-cluster-state=auto. etcd cannot, and shows 0 there.`
+const about = `Starts empty members at once, and fills them. Under 500 puts of 1 KB a second, it stops a follower ` +
+	`for --absence, and times it from its start until it serves a linearizable read. It then replaces a follower while ` +
+	`a client writes through all endpoints. The manual replacement is member remove, add and promote without pauses. ` +
+	`Sluice replaces the member again with --initial-cluster-state=auto. etcd cannot, and shows 0 there.`
 
 const (
-	lifecycleValueBytes = 4000
+	valueBytesMax = 100_000 // so that a transaction of the fill fits into a request
 	// settleTime precedes a replacement, so that the strict check does not delay the manual one.
 	settleTime = 6 * time.Second
 	// writeTimeout is etcdctl's default.
 	writeTimeout, writePause = 5 * time.Second, 5 * time.Millisecond
 )
 
+type options struct {
+	members, keys, valueBytes int
+	absence                   time.Duration
+}
+
 // Run is the command compare lifecycle.
 func Run(ctx context.Context, h host.Host, args []string) error {
 	c, f := compare.New(h, "lifecycle", about)
-	keys := f.Int("keys", 250_000, "`number` of keys, with values of 4,000 bytes")
+	var o options
+	f.IntVar(&o.members, "members", 3, "`number` of members")
+	f.IntVar(&o.keys, "keys", 250_000, "`number` of keys")
+	f.IntVar(&o.valueBytes, "value-bytes", 4000, "`size` of their values")
+	f.DurationVar(&o.absence, "absence", time.Minute, "`time` for which a follower is down")
 	if err := c.Parse(f, args); err != nil {
 		return err
 	}
-	if *keys < 1 {
-		return flags.Invalid(errors.New("--keys must be at least 1"))
+	if o.members < 3 || o.members > 7 || o.keys < 1 || o.valueBytes < 1 || o.valueBytes > valueBytesMax {
+		return flags.Invalid(errors.New("--members must be 3 to 7, --keys at least 1, and --value-bytes 1 to 100000"))
 	}
-	load := fmt.Sprintf("Three members with %d MB of values", *keys*lifecycleValueBytes/1e6)
+	load := fmt.Sprintf("%d members with %d keys and %d MB of values", o.members, o.keys, o.keys*o.valueBytes/1e6)
 	return c.Each(ctx, load, func(server launch.Server) (compare.Run, error) {
-		figures, err := measure(ctx, c.Config(server, 3, launch.LargeQuota), server.Name != "etcd", *keys)
+		figures, err := o.measure(ctx, c.Config(server, o.members, launch.LargeQuota), server.Name != "etcd")
 		for _, figure := range figures {
 			c.Out.Linef("  %s: %s", figure.Name, compare.Number(figure.Value))
 		}
@@ -53,7 +63,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 }
 
 // measure takes one cluster through all steps. auto says whether its members can replace themselves.
-func measure(ctx context.Context, cfg launch.Config, auto bool, keys int) (_ []compare.Figure, err error) {
+func (o options) measure(ctx context.Context, cfg launch.Config, auto bool) (_ []compare.Figure, err error) {
 	if auto {
 		cfg.Flags = append(cfg.Flags, launch.AutoState)
 	}
@@ -68,11 +78,13 @@ func measure(ctx context.Context, cfg launch.Config, auto bool, keys int) (_ []c
 	if err != nil {
 		return nil, err
 	}
-	if err := launch.Fill(ctx, leader, keys, 16, 10, func(i int) clientv3.Op {
-		value := make([]byte, lifecycleValueBytes)
-		_, _ = rand.Read(value) // never fails
-		return clientv3.OpPut(fmt.Sprintf("key/%08d", i), string(value))
+	if err := launch.Fill(ctx, leader, o.keys, 16, 10, func(i int) clientv3.Op {
+		return randomPut(fmt.Sprintf("key/%08d", i), o.valueBytes)
 	}); err != nil {
+		return nil, err
+	}
+	returned, err := measureReturn(ctx, c, leader, o.absence)
+	if err != nil {
 		return nil, err
 	}
 	var automatic replacement
@@ -80,26 +92,37 @@ func measure(ctx context.Context, cfg launch.Config, auto bool, keys int) (_ []c
 	if err == nil && auto {
 		automatic, err = replaceFollower(ctx, c, func(d *process.Daemon) error { return d.Start(ctx) })
 	}
-	return []compare.Figure{
+	return append([]compare.Figure{
 		{Name: "founding, s", Value: founding.Seconds()},
 		{Name: "manual replacement, s", Value: manual.took.Seconds()},
 		{Name: "manual replacement, failed writes", Value: manual.failed},
+		{Name: "manual replacement, leader's CPU s", Value: manual.leaderCPU.Seconds()},
 		{Name: "automatic replacement, s", Value: automatic.took.Seconds()},
 		{Name: "automatic replacement, failed writes", Value: automatic.failed},
 		{Name: "automatic / manual", Value: automatic.took.Seconds() / manual.took.Seconds()},
-	}, err
+	}, returned...), err
+}
+
+func randomPut(key string, valueBytes int) clientv3.Op {
+	value := make([]byte, valueBytes)
+	_, _ = rand.Read(value) // never fails
+	return clientv3.OpPut(key, string(value))
+}
+
+func follower(c *launch.Cluster) *process.Daemon {
+	return c.Members[slices.IndexFunc(c.Members, func(d *process.Daemon) bool { return d != c.FirstLeader })]
 }
 
 type replacement struct {
-	took   time.Duration
-	failed float64 // writes
+	took, leaderCPU time.Duration
+	failed          float64 // writes
 }
 
 // replaceFollower deletes a follower's data, and times replace, which returns when that member is a healthy voter.
 func replaceFollower(
 	ctx context.Context, c *launch.Cluster, replace func(*process.Daemon) error,
 ) (r replacement, err error) {
-	d := c.Members[slices.IndexFunc(c.Members, func(d *process.Daemon) bool { return d != c.FirstLeader })]
+	d := follower(c)
 	d.Kill()
 	if err := os.RemoveAll(d.Dir); err != nil {
 		return r, err
@@ -111,14 +134,17 @@ func replaceFollower(
 	}
 	defer func() { _ = client.Close() }() // all its calls have returned
 	done := make(chan error, 1)
-	go func(began time.Time) {
-		err := replace(d)
-		if err == nil {
-			err = launch.AwaitVoter(ctx, d)
-		}
-		r.took = time.Since(began)
+	go func() {
+		usage, err := launch.Measure(ctx, c.FirstLeader, func(ctx context.Context) error {
+			err := replace(d)
+			if err != nil {
+				return err
+			}
+			return launch.AwaitVoter(ctx, d)
+		})
+		r.took, r.leaderCPU = usage.Wall, usage.CPU
 		done <- err
-	}(time.Now())
+	}()
 	for len(done) == 0 && sleep.For(ctx, writePause) {
 		write, cancel := context.WithTimeout(ctx, writeTimeout)
 		if _, err := client.Put(write, "probe", "v"); err != nil {

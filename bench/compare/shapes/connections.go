@@ -2,6 +2,7 @@ package shapes
 
 import (
 	"context"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -9,12 +10,14 @@ import (
 
 	"sluice/bench/launch"
 	"sluice/bench/load/loop"
+	"sluice/internal/sleep"
 )
 
 func connectionShapes() []shape {
 	return []shape{
 		constant("connections-open", "open N connections and get a key on each", 100, openConnections),
 		constant("connections-busy", "get a key on one of N connections", 100, busyConnections),
+		constant("connections-idle", "hold one of N idle connections for a second", 100, idleConnections),
 	}
 }
 
@@ -43,6 +46,17 @@ func (c connections) get(ctx context.Context, i int) error {
 
 func openConnections(ctx context.Context, s *session, n int) error {
 	return s.withConnections(n, func(c connections) error { return s.measureAll(ctx, n, c.get) })
+}
+
+func idleConnections(ctx context.Context, s *session, n int) error {
+	const seconds = 5
+	return s.withConnections(n, func(c connections) error {
+		err := loop.Parallel(ctx, clients, n, c.get)
+		if err != nil {
+			return err
+		}
+		return s.measure(ctx, func() (int, error) { return n * seconds, sleep.OrError(ctx, seconds*time.Second) })
+	})
 }
 
 func busyConnections(ctx context.Context, s *session, n int) error {

@@ -39,7 +39,7 @@ func TestShapesAreSelectedByNameOrFamily(t *testing.T) {
 	for _, s := range chosen {
 		names = append(names, s.Name)
 	}
-	want := []string{"watch-resume", "connections-open", "connections-busy"}
+	want := []string{"watch-resume", "connections-open", "connections-busy", "connections-idle"}
 	if err != nil || !slices.Equal(names, want) {
 		t.Errorf("got %v, %v; want %v", names, err, want)
 	}
@@ -47,7 +47,7 @@ func TestShapesAreSelectedByNameOrFamily(t *testing.T) {
 
 func TestShapeThatIsNamedTwiceRunsOnce(t *testing.T) {
 	chosen, err := flags.Select(allShapes(), "connections-busy,connections,connections-busy", "shape")
-	if err != nil || len(chosen) != 2 {
-		t.Errorf("got %d shapes, %v; want 2", len(chosen), err)
+	if err != nil || len(chosen) != 3 {
+		t.Errorf("got %d shapes, %v; want 3", len(chosen), err)
 	}
 }

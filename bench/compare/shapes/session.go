@@ -37,6 +37,7 @@ var smallValue = strings.Repeat("v", 64)
 type session struct {
 	*clientv3.Client
 	member *process.Daemon
+	proxy  *process.Daemon // nil, unless the client goes through one
 	factor float64
 	micros float64 // set by measure
 }
@@ -61,11 +62,30 @@ func (o options) runOnce(ctx context.Context, server launch.Server, sh shape, n 
 		return cost{}, err
 	}
 	defer func() { _ = s.Close() }() // a login replaces the client
-	if err := sh.Load.run(ctx, s, n); err != nil {
+	defer func() {
+		if s.proxy != nil {
+			s.proxy.Kill()
+		}
+	}()
+	err = sh.Load.run(ctx, s, n)
+	if err != nil {
 		return cost{}, err
 	}
-	memory, err := process.ReadMemory(d.PID())
-	return cost{micros: s.micros, peak: memory.Peak}, err
+	peak, err := sum(s, func(pid int) (int64, error) {
+		memory, err := process.ReadMemory(pid)
+		return memory.Peak, err
+	})
+	return cost{micros: s.micros, peak: peak}, err
+}
+
+// sum adds up a figure of the member and of its proxy.
+func sum[T ~int64](s *session, read func(pid int) (T, error)) (T, error) {
+	total, err := read(s.member.PID())
+	if err != nil || s.proxy == nil {
+		return total, err
+	}
+	more, err := read(s.proxy.PID())
+	return total + more, err
 }
 
 // measure records the member's CPU time per operation of work. It waits for background work such as database commits
@@ -86,13 +106,13 @@ func (s *session) measure(ctx context.Context, work func() (ops int, err error))
 
 // awaitQuiet returns the member's CPU clock at the start and at the end of its first quiet interval.
 func (s *session) awaitQuiet(ctx context.Context) (start, end time.Duration, err error) {
-	end, err = process.CPUTime(s.member.PID())
+	end, err = sum(s, process.CPUTime)
 	for i := 0; err == nil && i < quietAttempts; i++ {
 		if err := sleep.OrError(ctx, quietTime); err != nil {
 			return 0, 0, err
 		}
 		start = end
-		if end, err = process.CPUTime(s.member.PID()); end-start < quietCPU {
+		if end, err = sum(s, process.CPUTime); end-start < quietCPU {
 			break
 		}
 	}

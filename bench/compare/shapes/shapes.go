@@ -3,7 +3,8 @@
 //
 // It takes the server's CPU time per operation at N and 10 N, with background work and without the setup. A shape
 // is COSTLIER if it costs more than on etcd, and GROWS if its cost more than doubles although the operation does not
-// grow. Ratios move by a third between runs, so one near 1 is a tie.
+// grow. Ratios move by a third between runs, so one near 1 is a tie. In the proxy shapes, each server
+// runs its own gRPC proxy, whose CPU time and memory are added.
 package shapes
 
 import (
@@ -44,7 +45,8 @@ func growing(name, about string, n int, run func(context.Context, *session, int)
 }
 
 func allShapes() []shape {
-	return slices.Concat(keyShapes(), leaseShapes(), authShapes(), watchShapes(), connectionShapes())
+	return slices.Concat(keyShapes(), leaseShapes(), authShapes(), watchShapes(), connectionShapes(), webShapes(),
+		proxyShapes())
 }
 
 type options struct {

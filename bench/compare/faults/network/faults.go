@@ -45,7 +45,7 @@ func (f *Faults) Unplug(member Host) {
 	f.unplugged = append(f.unplugged, member)
 }
 
-// Shape gives a member an imperfect link. Only one member has one at a time.
+// Shape gives a member an imperfect link. Only one member has one at a time, but AllMembers can share it.
 func (f *Faults) Shape(member Host, link Link) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -77,7 +77,7 @@ func (f *Faults) pass(from, to Host, size int, now time.Time) (delay time.Durati
 		return 0, true
 	case slices.Contains(f.cuts, direction{from, to}):
 		return 0, false
-	case from == f.shaped:
+	case from == f.shaped || f.shaped == AllMembers:
 		delay, ok = f.link.carry(&f.sending, size, now)
 	case to == f.shaped:
 		delay, ok = f.link.carry(&f.receiving, size, now)

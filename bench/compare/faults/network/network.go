@@ -19,6 +19,9 @@ type Host byte
 // Clients is the host of all clients. Only Unplug affects its traffic.
 const Clients Host = 0
 
+// AllMembers stands for every member in Shape.
+const AllMembers Host = 255
+
 const (
 	packetBytesMax    = 1500
 	delayedPacketsMax = 4096 // from one host to another
