@@ -20,9 +20,9 @@ type Retention struct {
 }
 
 const (
-	// transferFactor times SnapshotBytes bounds the log that is kept during a transfer. A follower that falls so far
+	// TransferFactor times SnapshotBytes bounds the log that is kept during a transfer. A follower that falls so far
 	// behind while it takes one snapshot is slower than the writes.
-	transferFactor = 4
+	TransferFactor = 4
 	// unmeasuredBytesMax bounds it too, unless the volume is known to have room for more.
 	unmeasuredBytesMax = 4 << 30
 	// returnElections is the number of election timeouts in which a voter that has connected shows how far its log goes.
@@ -61,7 +61,7 @@ func (c *core) watchOutage() {
 // trimPast gives up the oldest entries of the past; see "The log" in the package comment.
 func (c *core) trimPast() {
 	p, r, needed := &c.log.past, c.set.Retention, c.needed()
-	p.forget(math.MaxUint64, min(transferFactor*r.SnapshotBytes, max(r.RoomBytes, unmeasuredBytesMax)))
+	p.forget(math.MaxUint64, min(TransferFactor*r.SnapshotBytes, max(r.RoomBytes, unmeasuredBytesMax)))
 	if c.single || c.set.CatchUpEntries < catchUpEntriesDefault {
 		p.forget(needed, 0)
 		return

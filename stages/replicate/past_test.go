@@ -216,7 +216,7 @@ func TestUnreadablePastIsGivenUp(t *testing.T) {
 // Segments are not kept without end: the oldest go when a follower needs more than a few snapshots would cost.
 func TestPastIsBounded(t *testing.T) {
 	const bound = 1000 * size
-	c := newCluster(t, 3, func(s *Settings) { tiny(s); s.Retention.SnapshotBytes = bound / transferFactor })
+	c := newCluster(t, 3, func(s *Settings) { tiny(s); s.Retention.SnapshotBytes = bound / TransferFactor })
 	l := c.elect()
 	c.isolate(c.others(l)[0].c.set.ID)
 	most := int64(0)

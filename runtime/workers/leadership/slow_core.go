@@ -133,7 +133,7 @@ type slowCore struct {
 
 	previous *survey // it found a faster voter, which the next survey must confirm
 
-	hint, pause, next time.Duration // the hint that began the latest surveys, the pause after them, and its end
+	hint, pause, next time.Duration // a recent high hint that began a survey, the pause after the latest, and its end
 }
 
 // choose notes that an operator has made this member the leader.
@@ -153,7 +153,7 @@ func (c *slowCore) wantsSurvey(now, hint time.Duration) bool {
 	if grown || now > c.next+surveyPauseMax {
 		c.pause = 0
 	}
-	c.hint = hint
+	c.hint = max(hint, c.hint*7/8) // one low sample must not make the usual ones look grown
 	return true
 }
 

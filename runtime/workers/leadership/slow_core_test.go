@@ -140,6 +140,18 @@ func TestSurveysAreRareUntilTheDelayGrows(t *testing.T) {
 	}
 }
 
+// Under the same CPU limit on all members, a hint depends on where it falls in the limit's period.
+func TestVaryingHintsDoNotKeepSurveysFrequent(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	_, _, surveys := play(new(slowCore), time.Hour, func(time.Duration) survey {
+		distance := time.Duration(random.Int64N(int64(45 * ms)))
+		return surveyOf(distance, distance, distance)
+	})
+	if surveys > 60 {
+		t.Errorf("%d surveys in an hour", surveys)
+	}
+}
+
 func TestChosenLeaderStaysUntilItGetsClearlyWorse(t *testing.T) {
 	for _, c := range []struct {
 		chosenAt, later time.Duration

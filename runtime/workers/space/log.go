@@ -3,6 +3,7 @@ package space
 import (
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
+	"sluice/stages/replicate"
 )
 
 // Log decides how many old log segments their volume can afford, and when they are given up ahead of their time.
@@ -54,7 +55,8 @@ func (s *Volumes) roomForRetention(v volume, load Load) int64 {
 	if v.database {
 		room -= load.Database
 	}
-	if room > load.Database+s.cfg.SegmentBytes { // a longer log is of no use, so its files need not be listed
+	// No member can use a longer log, so its files need not be listed.
+	if room > replicate.TransferFactor*(load.Database+s.cfg.SegmentBytes) {
 		return room
 	}
 	return max(room+fileBytes(s.cfg.LogDir), 0)

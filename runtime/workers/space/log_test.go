@@ -46,6 +46,7 @@ func TestLogForOtherMembersLeavesTheReserveAndRoomForACopy(t *testing.T) {
 		logDevice      uint64
 	}{
 		"room for more than a snapshot": {100, 720, 1},
+		"room for less than a transfer": {300, 620, 1},
 		"the log's own files count":     {600, 320, 1},
 		"the log must shrink":           {900, 20, 1},
 		"no copy fits":                  {2000, 0, 1},
