@@ -14,7 +14,7 @@
 //     member at its address.
 //   - killed, pauses, freezes, stutters: SIGKILL, or SIGSTOP for 3 s, for 0.3 s in every 2 s, or for 80 ms in 100.
 //   - disk-slow, disk-stalls: syncs take 100 ms longer, or none returns for 30 s.
-//     In disk-stalls-busy, none returns for 35 s, under 350 puts and 350 reads a second.
+//     In busy-disk-stalls, none returns for 35 s, under 350 puts and 350 reads a second.
 //   - none, all-distant: for 25 s, there is no fault, or all members are a round trip of 100 ms apart.
 //   - long/: a stall lasts 5 minutes, with 1,000 reads a second and a memory limit of 256 MiB. The other rows last 30
 //     minutes. They run only if --run contains "long/".
@@ -45,7 +45,7 @@
 //   - has over a quarter of that p50 and over 10 ms in leader-stutters, -distant or -link-narrow, which last 30 s;
 //   - does not change its leader once and within 10 s in those three rows, or changes it in none, all-distant or
 //     cpu-limit. The time counts until a client sees the new term in the response to a put;
-//   - fails any call in those three, none, all-distant, rolling-restart, leader-pauses or disk-stalls-busy;
+//   - fails any call in those three, none, all-distant, rolling-restart, leader-pauses or busy-disk-stalls;
 //   - takes 1 s to stop;
 //   - fails a call via a healthy member in leader-killed, leader-vanishes or leader-hears-no-peer;
 //   - fails over a tenth of etcd's calls in leader-disk-stalls, or more than etcd with all endpoints in

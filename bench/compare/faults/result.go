@@ -36,6 +36,7 @@ type Result struct {
 	acknowledged    int // puts, while the fault lasted
 	stops           []time.Duration
 	elections       []time.Duration // from the fault's start
+	sameLeader      int             // runs without an election
 
 	peakBytes    int64 // highest anonymous memory of a member
 	peerBytes    int64
@@ -92,6 +93,7 @@ func (r *Result) add(other Result) {
 	r.acknowledged += other.acknowledged
 	r.stops = append(r.stops, other.stops...)
 	r.elections = append(r.elections, other.elections...)
+	r.sameLeader += other.sameLeader
 	r.peakBytes = max(r.peakBytes, other.peakBytes)
 	r.peerBytes += other.peerBytes
 	r.healingBytes = max(r.healingBytes, other.healingBytes)

@@ -99,7 +99,7 @@ func diskRows() []Row {
 		row("leader-disk-slow", leader, slowSyncs(100*time.Millisecond)),
 		row("leader-disk-stalls", leader, stallSyncs, failsATenthOfEtcd).lasting(30 * time.Second),
 		row("follower-disk-stalls", follower, stallSyncs).lasting(30 * time.Second),
-		row("follower-disk-stalls-busy", follower, stallSyncs, noCallFails).lasting(35 * time.Second).under(busyLoad),
+		row("busy-disk-stalls", follower, stallSyncs, noCallFails).lasting(35 * time.Second).under(busyLoad),
 		row(LongPrefix+"leader-disk-stalls", leader, stallSyncs).lasting(5 * time.Minute).under(readingLoad),
 		row(LongPrefix+"follower-disk-stalls", follower, stallSyncs).lasting(5 * time.Minute).under(readingLoad),
 	}

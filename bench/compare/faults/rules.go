@@ -188,7 +188,7 @@ func leaderStays(c Comparison) string {
 
 func handsOverOnceAndSoon(c Comparison) string {
 	r := c.results[Sluice]
-	if len(r.elections) != r.runs || slices.Max(r.elections) > handoverMax {
+	if r.sameLeader > 0 || len(r.elections) != r.runs || slices.Max(r.elections) > handoverMax {
 		return fmt.Sprintf("handover: want one in each run within %v, got %v", handoverMax, r.elections)
 	}
 	return ""

@@ -89,6 +89,9 @@ func TestOnlyASlowLeaderChangesAndOnlyOnce(t *testing.T) {
 		{"leader-distant", "handover", after()},
 		{"leader-distant", "handover", after(handoverMax + 1)},
 		{"leader-distant", "handover", after(time.Second, 2*time.Second)},
+		{"leader-distant", "handover", func(o *outcome) {
+			o.sluice.runs, o.sluice.sameLeader, o.sluice.elections = 2, 1, []time.Duration{1, 2}
+		}},
 		{"all-distant", "changes of leader", after(time.Second)},
 		{"long/cpu-limit", "changes of leader", after(time.Minute)},
 	})

@@ -70,6 +70,9 @@ func measure(ctx context.Context, s setup) (result Result, err error) {
 		r.result.addCalls(c.path, c.calls, w)
 	}
 	r.result.elections = r.terms.during(w)
+	if len(r.result.elections) == 0 {
+		r.result.sameLeader++
+	}
 	err = r.verify(ctx)
 	for _, m := range r.members {
 		m.kill()

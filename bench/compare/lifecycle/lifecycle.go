@@ -96,7 +96,7 @@ func (o options) measure(ctx context.Context, cfg launch.Config, auto bool) (_ [
 		{Name: "founding, s", Value: founding.Seconds()},
 		{Name: "manual replacement, s", Value: manual.took.Seconds()},
 		{Name: "manual replacement, failed writes", Value: manual.failed},
-		{Name: "manual replacement, leader's CPU s", Value: manual.leaderCPU.Seconds()},
+		{Name: "manual replacement, leader's extra CPU s", Value: manual.leaderCPU.Seconds()},
 		{Name: "automatic replacement, s", Value: automatic.took.Seconds()},
 		{Name: "automatic replacement, failed writes", Value: automatic.failed},
 		{Name: "automatic / manual", Value: automatic.took.Seconds() / manual.took.Seconds()},
@@ -127,7 +127,24 @@ func replaceFollower(
 	if err := os.RemoveAll(d.Dir); err != nil {
 		return r, err
 	}
-	sleep.For(ctx, settleTime)
+	usual, err := writeDuring(ctx, c, func(ctx context.Context) error { return sleep.OrError(ctx, settleTime) })
+	if err != nil {
+		return r, err
+	}
+	r, err = writeDuring(ctx, c, func(ctx context.Context) error {
+		err := replace(d)
+		if err != nil {
+			return err
+		}
+		return launch.AwaitVoter(ctx, d)
+	})
+	// Otherwise a slower replacement would be charged for more of the client's writes.
+	r.leaderCPU -= time.Duration(float64(usual.leaderCPU) * r.took.Seconds() / usual.took.Seconds())
+	return r, err
+}
+
+// writeDuring measures work, while a client writes through all endpoints.
+func writeDuring(ctx context.Context, c *launch.Cluster, work func(context.Context) error) (r replacement, err error) {
 	client, err := c.Connect()
 	if err != nil {
 		return r, err
@@ -135,13 +152,7 @@ func replaceFollower(
 	defer func() { _ = client.Close() }() // all its calls have returned
 	done := make(chan error, 1)
 	go func() {
-		usage, err := launch.Measure(ctx, c.FirstLeader, func(ctx context.Context) error {
-			err := replace(d)
-			if err != nil {
-				return err
-			}
-			return launch.AwaitVoter(ctx, d)
-		})
+		usage, err := launch.Measure(ctx, c.FirstLeader, work)
 		r.took, r.leaderCPU = usage.Wall, usage.CPU
 		done <- err
 	}()

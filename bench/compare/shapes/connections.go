@@ -17,7 +17,7 @@ func connectionShapes() []shape {
 	return []shape{
 		constant("connections-open", "open N connections and get a key on each", 100, openConnections),
 		constant("connections-busy", "get a key on one of N connections", 100, busyConnections),
-		constant("connections-idle", "hold one of N idle connections for a second", 100, idleConnections),
+		constant("connections-idle", "idle for a second, with N connections open", 100, idleConnections),
 	}
 }
 
@@ -55,7 +55,7 @@ func idleConnections(ctx context.Context, s *session, n int) error {
 		if err != nil {
 			return err
 		}
-		return s.measure(ctx, func() (int, error) { return n * seconds, sleep.OrError(ctx, seconds*time.Second) })
+		return s.measure(ctx, func() (int, error) { return seconds, sleep.OrError(ctx, seconds*time.Second) })
 	})
 }
 

@@ -63,6 +63,7 @@ func resumeTogether(ctx context.Context, s *session, n int) error {
 	})
 }
 
+// pausedClient is about memory. etcd's proxy ends the client's stream, and Sluice's waits for it.
 func pausedClient(ctx context.Context, s *session, n int) error {
 	_, err := s.watchers(ctx, n, func(int) *pb.WatchCreateRequest { return watchPrefix(prefix, 0) })
 	if err != nil {
