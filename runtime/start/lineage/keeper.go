@@ -23,7 +23,8 @@ import (
 const Call = "lineage"
 
 // listenFor is how long a member that bootstraps a cluster alone waits before it serves. If an earlier cluster has
-// outgrown the member's --initial-cluster, it dials the member ten times a second.
+// outgrown the member's --initial-cluster, it dials the member ten times a second. Every start waits until the
+// directory has served once, because a refused start has already held an election.
 const listenFor = 500 * time.Millisecond
 
 // Config connects a Keeper to its member. Its functions must not block, unless they say so.
@@ -49,6 +50,8 @@ type Keeper struct {
 	changed worker.Signal
 	// announced says that the member had served before this start.
 	announced bool
+	// identified says that the directory has an ID. No peer can refuse one that has none.
+	identified bool
 
 	storing sync.Mutex // guards stored, and is held while the file is written
 	stored  file
@@ -76,7 +79,8 @@ func Open(env worker.Env, cfg Config) (*Keeper, error) {
 		}
 	}
 	k := &Keeper{
-		env: env, cfg: cfg, changed: worker.NewSignal(), announced: f.hasServed(), stored: f, rivals: map[uint64]rival{},
+		env: env, cfg: cfg, changed: worker.NewSignal(), stored: f, rivals: map[uint64]rival{},
+		announced: f.hasServed(), identified: f.Directory != unidentified,
 		own: claim{Member: f.Member, Directory: f.Directory, Served: map[uint64]directoryID{}},
 	}
 	maps.Copy(k.own.Served, f.Served)
@@ -239,7 +243,8 @@ func (k *Keeper) Announce(ctx context.Context) error {
 		return nil
 	}
 	table := k.cfg.Members()
-	if self, _ := table.Get(k.cfg.MemberID); k.cfg.Unused && len(table.List()) == 1 && !onLoopback(self.PeerURLs) {
+	self, _ := table.Get(k.cfg.MemberID)
+	if k.identified && len(table.List()) == 1 && !onLoopback(self.PeerURLs) {
 		if err := worker.Sleep(ctx, k.env, listenFor); err != nil {
 			return err
 		}
