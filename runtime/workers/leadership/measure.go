@@ -25,7 +25,7 @@ const (
 
 const (
 	measureFor  = 2 * time.Second
-	pingGap     = 50 * time.Millisecond // the mean time between a response and the next ping
+	pingGap     = 100 * time.Millisecond // the mean time between a response and the next ping
 	pingTimeout = time.Second
 	// Every largeEvery-th ping has largeBytes, which fit into TCP's first window. The time that they add shows the
 	// link's bandwidth.

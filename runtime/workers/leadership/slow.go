@@ -77,7 +77,8 @@ func (c *Controller) awaitHint(ctx context.Context) time.Duration {
 	var polls []time.Duration
 	for _, v := range c.otherVoters() {
 		status, ok := c.cfg.Board.Peer(v.ID)
-		if !ok { // it is down, or too slow to respond in time
+		// The first poll starts within an election timeout of connecting, and may take another.
+		if !ok && time.Since(c.cfg.Network.ActiveSince(v.ID)) > 2*c.env.Election { // it is down, or too slow
 			status.RoundTrip = c.env.Election
 		}
 		polls = append(polls, status.RoundTrip)
