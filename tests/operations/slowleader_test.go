@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"encoding/json"
 	"os/exec"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/sleep"
+	"sluice/server/diagnosis/advice"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
@@ -51,11 +53,11 @@ func startLinked(t *testing.T, size int, flags ...string) (c *process.Cluster, l
 	return c, leader
 }
 
-// putUntil writes through every member in turn, and fails the test if a put fails.
-func putUntil(t *testing.T, c *process.Cluster, done func() bool) {
+// putUntil writes through the members in turn, and fails the test if a put fails.
+func putUntil(t *testing.T, members []*process.Daemon, done func() bool) {
 	t.Helper()
 	var clients []*clientv3.Client
-	for _, d := range c.Members {
+	for _, d := range members {
 		clients = append(clients, testkit.Connect(t, d))
 	}
 	ctx := wait.Context(t)
@@ -76,10 +78,17 @@ func raftTerm(t *testing.T, d *process.Daemon) uint64 {
 func wantSameLeader(t *testing.T, c *process.Cluster) {
 	t.Helper()
 	term, began := raftTerm(t, c.Members[0]), time.Now()
-	putUntil(t, c, func() bool { return time.Since(began) > handoverBound })
+	putUntil(t, c.Members, func() bool { return time.Since(began) > handoverBound })
 	if now := raftTerm(t, c.Members[0]); now != term {
 		t.Errorf("the term went from %d to %d", term, now)
 	}
+}
+
+func hasHandedOver(t *testing.T, d *process.Daemon) bool {
+	t.Helper()
+	metrics, err := d.Scrape(t.Context())
+	check(t, err)
+	return metrics[`sluice_leader_step_downs_total{reason="slow"}`] == 1
 }
 
 const handoverLine = "transferring leadership because this member is slow"
@@ -96,11 +105,7 @@ func TestSlowLeaderHandsOverAndSaysWhy(t *testing.T) {
 			} else {
 				moveAway(c, slow)
 			}
-			putUntil(t, c, func() bool {
-				metrics, err := slow.Scrape(t.Context())
-				check(t, err)
-				return metrics[`sluice_leader_step_downs_total{reason="slow"}`] == 1
-			})
+			putUntil(t, c.Members, func() bool { return hasHandedOver(t, slow) })
 			testkit.AwaitLog(t, slow, handoverLine)
 			leader, err := c.Leader(t.Context())
 			check(t, err)
@@ -117,6 +122,26 @@ func TestSlowLeaderHandsOverAndSaysWhy(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAdviceNamesTheLeaderThatHasHandedOver(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c, slow := startLinked(t, 3)
+	other := c.Members[(slices.Index(c.Members, slow)+1)%3]
+	moveAway(c, slow)
+	putUntil(t, []*process.Daemon{other}, func() bool { return hasHandedOver(t, slow) })
+	var got advice.Advice
+	wait.For(t, "the advice to mention the change of the leader", func() bool {
+		out, err := exec.CommandContext(t.Context(), other.Program,
+			"tune", "--advise", "-o", "json", "--data-dir", other.Dir).Output()
+		check(t, err)
+		check(t, json.Unmarshal(out, &got))
+		return strings.Contains(string(out), "leader changed from "+slow.Name)
+	})
+	if got.Bottleneck != advice.Network || !slices.Equal(got.Members, []string{slow.Name}) || got.Command != "" {
+		t.Errorf("want the network of %s and no command, got %+v", slow.Name, got)
 	}
 }
 

@@ -74,7 +74,12 @@ func (c *cluster) describe(s suspect) *diagnosis {
 	case CPU:
 		c.describeCPU(d, s, m)
 	case Network:
-		c.describeNetwork(d, s)
+		if former := c.formerLeaderOf(s); former != "" {
+			d.fact = stating("the network between the former leader %s and its peers was the limit", former)
+			d.cure = fmt.Sprintf("%s leads now. Check the links of %s.", c.leader, former)
+		} else {
+			c.describeNetwork(d, s)
+		}
 	case Flood:
 		describeFlood(d, m)
 	case Leader:

@@ -18,6 +18,18 @@ func (c *cluster) lastChange() (last calls.Election, changed bool) {
 	return last, changesLeader(last)
 }
 
+// formerLeaderOf returns the previous leader if s is about it alone, and has delayed the clients of other members too.
+// The interval then includes requests from before the change.
+func (c *cluster) formerLeaderOf(s suspect) string {
+	last, changed := c.lastChange()
+	former := []string{last.From}
+	if changed && last.From != c.leader && slices.Equal(s.where.leading(), former) &&
+		!slices.Equal(s.called.leading(), former) {
+		return last.From
+	}
+	return ""
+}
+
 func changesLeader(e calls.Election) bool { return e.From != "" && e.From != e.To }
 
 // describeElection explains why calls waited for a leader. It accuses no member of a change: a leader also steps down

@@ -126,6 +126,24 @@ func TestCureForADiskOrLinkFitsTheCluster(t *testing.T) {
 	}
 }
 
+func TestSlowLinksOfAFormerLeaderAreNotBlamedOnItsSuccessor(t *testing.T) {
+	moved := func(m []Member) { m[0].Election = calls.Election{From: "m3", To: "m1", Changes: 1, Age: 5} }
+	const former = "between the former leader m3 and its peers"
+	checkReasons(t, []adviceCase{
+		{"clients of the successor", []change{moved, serves(0, 500, tally{"network m3": 70})}, "network", former},
+		{
+			"clients of a follower", []change{moved, serves(0, 0, nil), serves(1, 500, tally{"network m3": 70})},
+			"network", former,
+		}, {
+			"its own clients", []change{moved, serves(0, 0, nil), serves(2, 500, tally{"network m3": 70})},
+			"network", "from m3 to the leader m1",
+		}, {
+			"the successor's links are slow too", []change{moved, serves(0, 500, tally{"network m3": 40, "network m1": 30})},
+			"network", "between the leader m1 and its peers",
+		},
+	})
+}
+
 func TestElectionIsDescribedByTheMembersThatSawIt(t *testing.T) {
 	knows := func(member int, e calls.Election) change { return func(m []Member) { m[member].Election = e } }
 	change2, waited := calls.Election{From: "m3", To: "m2", Age: 11, Changes: 1}, judged("consensus", "", 11)
