@@ -117,9 +117,10 @@ type Config struct {
 	Shares           []propose.Share // of the client lane
 
 	// Sizes that follow from a memory limit. 0 selects the default.
-	BufferBytes      int64 // of changes that apply collects while the database cannot take them
+	BufferBytes      int64 // of each of the three buffers of changes that wait for the database
 	PeerBytes        int64 // of entries from the leader that are queued, and of those that wait for the disk
 	ApplyBytes       int64 // of committed entries that wait for apply; by default, there is no limit
+	ApplyingBytes    int64 // of those that apply has taken; by default, PeerBytes
 	ResponseBytesMax int64 // of the response of a transaction or delete; a write takes effect regardless
 	SnapshotBytes    int64 // of applied entries that trigger a snapshot before SnapshotCount does
 

@@ -81,7 +81,7 @@ func TestStalledLeaderHandsOverAtHalfOfABound(t *testing.T) {
 	const bound = 1 << 20
 	for name, change := range map[string]func(*Config){
 		"unsynced bytes":  func(c *Config) { c.UnsyncedBytes = bound },
-		"database buffer": func(c *Config) { c.BufferBytes = bound },
+		"database buffer": func(c *Config) { c.BufferBytes = bound / 3 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLeadersStall(t, change, func(t *testing.T, leader, _ *Member) {

@@ -288,6 +288,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			UnsyncedBytesMax:    m.cfg.UnsyncedBytes,
 			AppendBytesMax:      m.cfg.PeerBytes,
 			ApplyBytesMax:       m.cfg.ApplyBytes,
+			ApplyingBytesMax:    m.cfg.ApplyingBytes,
 			UncommittedBytesMax: m.cfg.backstop(),
 		},
 		Boot: replicate.Boot{

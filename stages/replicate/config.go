@@ -31,6 +31,7 @@ type Settings struct {
 	LogBytesMax         int64  // (64 MiB) of entries in memory, as far as they are applied, --raft-log-bytes
 	AppendBytesMax      int64  // (64 MiB) waiting for the disk, above which a follower drops MsgApp
 	ApplyBytesMax       int64  // (no limit) committed but not applied, above which it does so too
+	ApplyingBytesMax    int64  // (AppendBytesMax) of those, above which it delays acknowledgements while it catches up
 	UnsyncedBytesMax    int64  // (none) applied before this member has synced them, --raft-unsynced-bytes
 	BacklogBytes        int64  // (64 MiB) --raft-uncommitted-bytes: from there on propose waits for apply
 	UncommittedBytesMax uint64 // (256 MiB) raft's own backstop above propose's --raft-uncommitted-bytes
@@ -73,6 +74,7 @@ func (s Settings) withDefaults() Settings {
 	orInt64(&s.LogBytesMax, 64<<20)
 	orInt64(&s.Retention.SnapshotBytes, 64<<20)
 	orInt64(&s.AppendBytesMax, 64<<20)
+	orInt64(&s.ApplyingBytesMax, s.AppendBytesMax)
 	orInt64(&s.BacklogBytes, 64<<20)
 	if s.CatchUpEntries == 0 {
 		s.CatchUpEntries = catchUpEntriesDefault
@@ -90,8 +92,10 @@ func (s Settings) inflightBytes() uint64 {
 }
 
 // applyingBytes limits the entries that apply has not acknowledged. Apply copies each of them several times, so a
-// memory limit that lowers AppendBytesMax lowers this too.
-func (s Settings) applyingBytes() uint64 { return min(s.inflightBytes(), applyingBytesMax) }
+// memory limit that lowers ApplyingBytesMax lowers this too.
+func (s Settings) applyingBytes() uint64 {
+	return uint64(max(min(s.ApplyingBytesMax, applyingBytesMax), messageBytesMax))
+}
 
 // Metrics of the stage; missing ones are discarded.
 type Metrics struct {

@@ -19,7 +19,7 @@ func (p *pacing) noteAppend(m *raftpb.Message) {
 }
 
 // paces reports whether acknowledgements must wait for apply, which needs no further message to end that.
-func (c *core) paces() bool { return c.pacing.catchingUp && c.log.applicable > c.set.AppendBytesMax }
+func (c *core) paces() bool { return c.pacing.catchingUp && c.log.applicable > c.set.ApplyingBytesMax }
 
 // sendResponse sends a response whose write is durable, or delays it.
 func (c *core) sendResponse(m *raftpb.Message) {

@@ -18,7 +18,7 @@
 //     Beyond UnsyncedBytesMax, committed entries wait for the local sync. A follower drops MsgApp while more than
 //     AppendBytesMax wait for its disk, or more than ApplyBytesMax for apply; Raft sends them again. A leader whose
 //     apply stage is that far behind delays forwarded proposals. A follower that catches up delays its
-//     acknowledgements while more than AppendBytesMax wait for apply.
+//     acknowledgements while more than ApplyingBytesMax wait for apply.
 //   - Restart: the log, the hard state and the membership come from the WAL and the database; see Boot.
 //
 // # Proposals

@@ -61,6 +61,7 @@ func sizeMember(cfg *runtime.Config, p *memory.Plan) {
 	}
 	cfg.BufferBytes, cfg.PeerBytes = p.Bytes(memory.DatabaseBuffers), p.Bytes(memory.PeerQueues)
 	cfg.ResponseBytesMax, cfg.SnapshotBytes, cfg.ApplyBytes = p.ResponseBytes, p.SnapshotBytes, p.ApplyBytes
+	cfg.ApplyingBytes = p.ApplyingBytes
 }
 
 // derivedChanges returns the tunable settings that the memory limit has changed.

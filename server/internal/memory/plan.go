@@ -32,13 +32,14 @@ var owners = []struct {
 	{ValueCache, cacheSetting, 4, 1},
 	{ReadBudget, "read-budget-bytes", 8, 1},
 	{WatchWindow, "watch-window-bytes", 32, 1},
-	{RaftLog, "raft-log-bytes", 32, 1},
+	{RaftLog, "raft-log-bytes", 64, 1},
 	{RaftUncommitted, "raft-uncommitted-bytes", 32, 1},
 	{ProposeQueue, "mailbox-propose-bytes", 32, 5}, // the mailbox, and four times as much in the fair queue
 	{SystemQueue, "mailbox-system-bytes", 128, 1},
-	{WatchQueue, "mailbox-watch-bytes", 32, 1},
-	{PeerQueues, "", 32, 2},      // a leader's queues to two followers, or a follower's inbox and append backlog
-	{DatabaseBuffers, "", 32, 3}, // one is filled while two are written
+	{WatchQueue, "mailbox-watch-bytes", 64, 1},
+	// While its disk is stalled, a member serves until one copy of PeerQueues or all DatabaseBuffers are full.
+	{PeerQueues, "", 16, 2},      // a leader's queues to two followers, or a follower's inbox and append backlog
+	{DatabaseBuffers, "", 48, 3}, // one is filled while two are written
 }
 
 const (
@@ -59,7 +60,7 @@ const (
 	granule = 256 << 10
 	// These two settings limit the size and the number of pending writes.
 	waitingBytesSetting, waitingSetting = "waiting-bytes-max", "waiting-max"
-	// unsyncedSetting limits the applied entries that wait for the disk. They are a part of RaftLog.
+	// unsyncedSetting limits the applied entries that wait for the disk. They are a part of PeerQueues.
 	unsyncedSetting = "raft-unsynced-bytes"
 	// pendingOverheadBytes is what a pending write holds besides its data: a goroutine, a stream and a pooled buffer.
 	pendingOverheadBytes = 32 << 10
@@ -84,6 +85,7 @@ type Plan struct {
 	ResponseBytes int64 // larger responses are refused; also the read budget's ceiling
 	SnapshotBytes int64 // of log entries between two snapshots; a restart holds those after the last one in memory
 	ApplyBytes    int64 // of committed entries that wait for apply; a follower with more takes no new ones
+	ApplyingBytes int64 // of those that apply has taken; it copies each of them several times
 	Warnings      []string
 
 	// RunningWritesBytes bounds the running writes of each size class. It admits twice the data of RaftUncommitted:
@@ -109,7 +111,7 @@ func Split(limit Limit, given map[string]int64) Plan {
 		if size > fair {
 			oversized = append(oversized, describeOversized(o.setting, size, fair))
 		}
-		if o.name == RaftLog {
+		if o.name == PeerQueues {
 			if unsynced := p.settle(unsyncedSetting, fair, given); unsynced > max(fair, size) {
 				oversized = append(oversized, describeOversized(unsyncedSetting, unsynced, fair))
 				total += min(unsynced-size, math.MaxInt64-total)
@@ -123,6 +125,7 @@ func Split(limit Limit, given map[string]int64) Plan {
 	}
 	p.Heap = max(available-p.Bytes(ValueCache), part(available, 4))
 	p.SnapshotBytes = part(available, 8)
+	p.ApplyingBytes = min(part(available, 32), bufferBytes)
 	if limit.Hard > 0 {
 		hard := usable(limit.Hard)
 		p.ResponseBytes = 4 * part(hard, 8) // etcd needs three times the size of a response
@@ -184,7 +187,7 @@ func (p *Plan) Bytes(owner string) int64 {
 // ForwardedBytes returns the size of a follower's queue to its leader. It has room for the running writes of both size
 // classes, so only writes whose callers have given up can fill it.
 func (p *Plan) ForwardedBytes(requestBytesMax int64) int64 {
-	return min(4*max(p.Bytes(PeerQueues), p.Bytes(RaftUncommitted))+requestBytesMax, forwardedBytesMax)
+	return min(max(2*p.Bytes(PeerQueues), 4*p.Bytes(RaftUncommitted))+requestBytesMax, forwardedBytesMax)
 }
 
 // Settings returns the names of the settings that a limit sizes.

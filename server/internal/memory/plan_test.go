@@ -139,10 +139,10 @@ func TestDetectTakesTheSmallerLimit(t *testing.T) {
 	}
 }
 
-func TestUnsyncedEntriesFitTheShareOfTheLog(t *testing.T) {
+func TestUnsyncedEntriesFitTheAppendBacklog(t *testing.T) {
 	small := Split(Given(128*mib), nil)
-	if got := small.Derived[unsyncedSetting]; got != small.Bytes(RaftLog) || small.Ceilings[unsyncedSetting] != got {
-		t.Errorf("%d unsynced bytes in a log of %d", got, small.Bytes(RaftLog))
+	if got := small.Derived[unsyncedSetting]; got != small.Bytes(PeerQueues) || small.Ceilings[unsyncedSetting] != got {
+		t.Errorf("%d unsynced bytes in a backlog of %d", got, small.Bytes(PeerQueues))
 	}
 	if n, derived := Split(Given(4<<30), nil).Derived[unsyncedSetting]; derived {
 		t.Errorf("a large limit has changed the default to %d", n)

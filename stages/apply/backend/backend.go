@@ -27,7 +27,7 @@ type Config struct {
 	BatchInterval  time.Duration // --backend-batch-interval; 0 means 100 ms
 	DeferFew       bool          // while the interval is 100 ms, a trickle of changes waits for up to 1 s
 	BatchLimit     int           // --backend-batch-limit, in changes; 0 means 10000
-	BufferBytesMax int64         // of unsealed changes, when the disk is slow, before apply must wait; 0 means 64 MiB
+	BufferBytesMax int64         // of each of the three buffers, which can use each other's room; 0 means 64 MiB
 	DefragBytes    int64         // --bootstrap-defrag-threshold-megabytes, in bytes; 0 means off
 	Capacity       int           // of the writer's mailbox; 0 means 16
 	Logger         *zap.Logger
@@ -313,12 +313,12 @@ func (b *Backend) settle() {
 
 // SealWanted reports whether apply should seal now: changes have waited for a batch interval, there are as
 // many as the batch limit, or somebody needs them in the file. While the writer is behind it says no, so
-// that apply goes on and the next commit is larger, up to BufferBytesMax. Apply alone calls it.
+// that apply goes on and the next commit is larger, until the buffers are full. Apply alone calls it.
 func (b *Backend) SealWanted() bool {
 	c := b.current
 	b.openBytes.Store(c.bytes)
 	wanted := b.demanded.Load() || c.ops > 0 && (b.due.Load() || int64(c.ops) >= b.batchLimit.Load())
-	return wanted && len(b.slots) < sealedMax || c.bytes >= b.cfg.BufferBytesMax
+	return (wanted || c.bytes >= b.cfg.BufferBytesMax) && len(b.slots) < sealedMax || c.ops > 0 && b.fullness() >= 1
 }
 
 // Behind reports whether Seal would wait for the writer. Apply alone calls it.

@@ -122,9 +122,15 @@ func (b *Backend) SealedBytes() (n int64) {
 // UnflushedBytes returns the size of all changes that are not in the file yet. Any goroutine may call it.
 func (b *Backend) UnflushedBytes() int64 { return b.openBytes.Load() + b.SealedBytes() }
 
-// HalfFull reports whether the changes that are not in the file yet have reached half of BufferBytesMax. Any goroutine
-// may call it.
-func (b *Backend) HalfFull() bool { return b.UnflushedBytes() >= b.cfg.BufferBytesMax/2 }
+// fullness is 1 when apply must wait for the writer. A stall under a light load finds the sealed buffers nearly empty,
+// so the current one may use their room, up to the size of the largest commit.
+func (b *Backend) fullness() float64 {
+	all := float64(b.UnflushedBytes()) / float64((sealedMax+1)*b.cfg.BufferBytesMax)
+	return max(all, float64(b.openBytes.Load())/bufferBytesMax)
+}
+
+// HalfFull reports whether half of the room for changes that are not in the file yet is used. Any goroutine may call it.
+func (b *Backend) HalfFull() bool { return b.fullness() >= 0.5 }
 
 // layer is an immutable prefix of a buffer. Any number of goroutines may read it.
 type layer struct {

@@ -11,7 +11,8 @@
 //     installs. The file's name always denotes a whole database, which nobody else can lock. Only the writer opens read
 //     transactions, between two commits.
 //   - When full: two sealed buffers may wait for the writer. SealWanted then says no, so that apply goes on with the
-//     current one; at BufferBytesMax, Seal waits. The journal of a defragmentation holds seals back too.
+//     current one. Seal waits once that has 64 MiB, or all three have three times BufferBytesMax. The journal of a
+//     defragmentation holds seals back too.
 //   - Restart: the file is as of its last commit; ConsistentIndex says where the log continues it.
 //
 // # The sides

@@ -291,8 +291,8 @@ func TestSealWantedWhileTheWriterIsBehind(t *testing.T) {
 	for ; !b.SealWanted(); n++ {
 		put()
 	}
-	if n != 10 {
-		t.Errorf("a seal is forced after %d changes of 1065 bytes, want 10", n)
+	if n != 25 { // the sealed buffers have four more
+		t.Errorf("a seal is forced after %d changes of 1065 bytes, want 25", n)
 	}
 	r := startOpened(t, b)
 	r.commit(3)
