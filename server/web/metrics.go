@@ -10,11 +10,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
+
+	"sluice/tracing/metrics"
 )
 
 // metricsHandler serves /metrics. With ?only=etcd it leaves out Sluice's own metrics, for collectors that limit the
 // number of series.
-func metricsHandler(registry *prometheus.Registry) http.Handler {
+func metricsHandler(registry *metrics.Registry) http.Handler {
 	// promhttp's own gzip would take a third of a scrape's CPU time.
 	plain := promhttp.HandlerOpts{DisableCompression: true}
 	compress, _ := gzhttp.NewWrapper(gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.EnableZstd(false)) // they are valid

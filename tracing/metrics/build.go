@@ -8,7 +8,7 @@ import (
 
 // builder makes a family and registers it in one step. A family that cannot be registered is a bug of the
 // tables in this package, so it panics.
-type builder struct{ registry *prometheus.Registry }
+type builder struct{ registry *Registry }
 
 func (b builder) counter(name, help string) prometheus.Counter {
 	return promauto.With(b.registry).NewCounter(prometheus.CounterOpts{Name: name, Help: help})

@@ -1,11 +1,13 @@
 package metrics
 
 import (
+	"math"
 	"math/bits"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
 // Buckets is the number of duration buckets of a Durations: bucket i counts durations below 1us<<i.
@@ -74,43 +76,32 @@ func (d *Durations) Read() DurationsReading {
 	return r
 }
 
-// collect makes the histogram of a scrape. Exemplars are on the wire in the protobuf exposition only.
-func (d *Durations) collect(desc *prometheus.Desc, labels ...string) prometheus.Metric {
+// durationBounds are the upper bounds of all buckets but the last, in seconds. They never change.
+var durationBounds = powersOfTwo(Buckets-1, func(micros float64) float64 { return micros * 1e-6 })
+
+// histogram makes the histogram of a scrape. Exemplars are on the wire in the protobuf exposition only.
+func (d *Durations) histogram() *dto.Histogram {
 	r := d.Read()
-	m := durations(desc, r.Counts[:], r.Sum.Seconds(), labels...)
-	var shown []prometheus.Exemplar
+	h := histogram(durationBounds, r.Counts[:], r.Sum.Seconds())
 	for i := range d.shown {
-		if e := d.shown[i].Load(); e != nil {
-			shown = append(shown, prometheus.Exemplar{
-				Value: e.took.Seconds(), Labels: prometheus.Labels{"trace_id": e.trace}, Timestamp: e.at,
-			})
+		e := d.shown[i].Load()
+		if e == nil {
+			continue
+		}
+		if i == len(h.Bucket) { // the last bucket is implicit unless it has an exemplar
+			h.Bucket = append(h.Bucket, &dto.Bucket{UpperBound: new(math.Inf(1)), CumulativeCount: h.SampleCount})
+		}
+		h.Bucket[i].Exemplar = &dto.Exemplar{
+			Label: []*dto.LabelPair{label("trace_id", e.trace)}, Value: new(e.took.Seconds()),
+			Timestamp: timestamppb.New(e.at),
 		}
 	}
-	if len(shown) == 0 {
-		return m
-	}
-	with, err := prometheus.NewMetricWithExemplars(m, shown...)
-	if err != nil {
-		return m // an invalid exemplar must not hide the histogram
-	}
-	return with
+	return h
 }
-
-// durationsFamily is a family of one Durations.
-type durationsFamily struct {
-	desc *prometheus.Desc
-	*Durations
-}
-
-// Describe implements prometheus.Collector.
-func (f durationsFamily) Describe(out chan<- *prometheus.Desc) { out <- f.desc }
-
-// Collect implements prometheus.Collector.
-func (f durationsFamily) Collect(out chan<- prometheus.Metric) { out <- f.collect(f.desc) }
 
 // durations makes a family of its own; its bounds are those of all Durations.
 func (b builder) durations(name, help string) *Durations {
-	d := &Durations{}
-	b.registry.MustRegister(durationsFamily{prometheus.NewDesc(name, help, nil, nil), d})
+	d, f := &Durations{}, newFamily(dto.MetricType_HISTOGRAM, name, help)
+	b.registry.addSource(func(out scrape) { out.addHistogram(f, d.histogram()) }, f)
 	return d
 }

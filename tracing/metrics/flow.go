@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 
 	"sluice/mailbox"
 )
@@ -82,17 +82,16 @@ func (m *Metrics) SetFlow(mailboxes func() []mailbox.Metered, stages []*Stage) {
 }
 
 type flowFamily struct {
-	desc  *prometheus.Desc
-	kind  prometheus.ValueType
+	*family
 	value func(mailbox.Stats) float64
 }
 
 func mailboxFamilies() []flowFamily {
-	family := func(name, help string, kind prometheus.ValueType, value func(mailbox.Stats) float64) flowFamily {
-		return flowFamily{prometheus.NewDesc("sluice_mailbox_"+name, help, []string{"mailbox"}, nil), kind, value}
+	family := func(name, help string, kind dto.MetricType, value func(mailbox.Stats) float64) flowFamily {
+		return flowFamily{newFamily(kind, "sluice_mailbox_"+name, help, "mailbox"), value}
 	}
 	count := func(v uint64) float64 { return float64(v) }
-	const level, counter = prometheus.GaugeValue, prometheus.CounterValue
+	const level, counter = dto.MetricType_GAUGE, dto.MetricType_COUNTER
 	return []flowFamily{
 		family("depth", "Messages queued.", level,
 			func(s mailbox.Stats) float64 { return float64(s.Depth) }),
@@ -119,94 +118,66 @@ func mailboxFamilies() []flowFamily {
 
 var (
 	families    = mailboxFamilies() // never changes
-	mailboxWait = prometheus.NewDesc("sluice_mailbox_wait_seconds",
-		"Time that received messages waited in the mailbox, unless nothing was waiting for them.",
-		[]string{"mailbox"}, nil)
-	mailboxSetting = prometheus.NewDesc("sluice_mailbox_setting",
-		"Value of each setting that sizes the mailbox.", []string{"mailbox", "setting"}, nil)
-	stageService = prometheus.NewDesc("sluice_stage_service_seconds",
-		"Time that a stage worked on a batch.", []string{"stage"}, nil)
-	stageBatch = prometheus.NewDesc("sluice_stage_batch_size",
-		"Requests or entries in a batch.", []string{"stage"}, nil)
-	stageBytes = prometheus.NewDesc("sluice_stage_bytes_total",
-		"Bytes that a stage worked on.", []string{"stage"}, nil)
-	stageWrite = prometheus.NewDesc("sluice_stage_write_seconds",
-		"Time that a stage spent writing a batch to the disk, without its sync.", []string{"stage"}, nil)
-	stageSync = prometheus.NewDesc("sluice_stage_fsync_seconds",
-		"Time that a stage spent syncing a batch to the disk.", []string{"stage"}, nil)
+	mailboxWait = newFamily(dto.MetricType_HISTOGRAM, "sluice_mailbox_wait_seconds",
+		"Time that received messages waited in the mailbox, unless nothing was waiting for them.", "mailbox")
+	mailboxSetting = newFamily(dto.MetricType_GAUGE, "sluice_mailbox_setting",
+		"Value of each setting that sizes the mailbox.", "mailbox", "setting")
+	stageService = newFamily(dto.MetricType_HISTOGRAM, "sluice_stage_service_seconds",
+		"Time that a stage worked on a batch.", "stage")
+	stageBatch = newFamily(dto.MetricType_HISTOGRAM, "sluice_stage_batch_size",
+		"Requests or entries in a batch.", "stage")
+	stageBytes = newFamily(dto.MetricType_COUNTER, "sluice_stage_bytes_total",
+		"Bytes that a stage worked on.", "stage")
+	stageWrite = newFamily(dto.MetricType_HISTOGRAM, "sluice_stage_write_seconds",
+		"Time that a stage spent writing a batch to the disk, without its sync.", "stage")
+	stageSync = newFamily(dto.MetricType_HISTOGRAM, "sluice_stage_fsync_seconds",
+		"Time that a stage spent syncing a batch to the disk.", "stage")
+
+	// sizeBounds are the inclusive bounds 0, 1, 3, 7 ... of the buckets "fewer than 1<<i items".
+	sizeBounds = powersOfTwo(Buckets-1, func(items float64) float64 { return items - 1 })
 )
 
-// Describe implements prometheus.Collector.
-func (f *flow) Describe(out chan<- *prometheus.Desc) {
+func (f *flow) register(b builder) {
+	all := []*family{mailboxWait, mailboxSetting, stageService, stageBatch, stageBytes, stageWrite, stageSync}
 	for _, fam := range families {
-		out <- fam.desc
+		all = append(all, fam.family)
 	}
-	out <- mailboxWait
-	out <- mailboxSetting
-	out <- stageService
-	out <- stageBatch
-	out <- stageBytes
-	out <- stageWrite
-	out <- stageSync
+	b.registry.addSource(f.collect, all...)
 }
 
-// Collect implements prometheus.Collector.
-func (f *flow) Collect(out chan<- prometheus.Metric) {
+func (f *flow) collect(out scrape) {
 	p := f.parts.Load()
 	if p == nil {
 		return
 	}
-	counters := func(s mailbox.Stats) {
+	counters := func(s mailbox.Stats, name *dto.LabelPair) {
 		for _, fam := range families {
-			out <- prometheus.MustNewConstMetric(fam.desc, fam.kind, fam.value(s), s.Name)
+			out.add(fam.family, fam.value(s), name)
 		}
 	}
 	for _, box := range f.otherMailboxes() {
-		counters(box.Stats())
+		s := box.Stats()
+		counters(s, label("mailbox", s.Name))
 	}
 	for _, box := range p.mailboxes() {
 		s := box.Stats()
-		counters(s)
-		out <- durations(mailboxWait, s.WaitBuckets[:], s.WaitTotal.Seconds(), s.Name)
+		name := label("mailbox", s.Name)
+		counters(s, name)
+		out.addHistogram(mailboxWait, histogram(durationBounds, s.WaitBuckets[:], s.WaitTotal.Seconds()), name)
 		for _, v := range f.settingsOf(s.Name) {
-			out <- prometheus.MustNewConstMetric(mailboxSetting, prometheus.GaugeValue, float64(v.Value), s.Name, v.Name)
+			out.add(mailboxSetting, float64(v.Value), name, label("setting", v.Name))
 		}
 	}
 	for _, st := range p.stages {
-		r := st.Read()
-		out <- st.service.collect(stageService, r.Name)
+		r, name := st.Read(), label("stage", st.name)
+		out.addHistogram(stageService, st.service.histogram(), name)
 		if r.Write.Sum > 0 || r.Sync.Sum > 0 { // a stage without a disk has no such series
-			out <- st.write.collect(stageWrite, r.Name)
-			out <- st.sync.collect(stageSync, r.Name)
+			out.addHistogram(stageWrite, st.write.histogram(), name)
+			out.addHistogram(stageSync, st.sync.histogram(), name)
 		}
-		out <- sizes(r)
-		out <- prometheus.MustNewConstMetric(stageBytes, prometheus.CounterValue, float64(r.Bytes), r.Name)
+		out.addHistogram(stageBatch, histogram(sizeBounds, r.Sizes[:], float64(r.Items)), name)
+		out.add(stageBytes, float64(r.Bytes), name)
 	}
-}
-
-// durations turns buckets "below 1us<<i" into a histogram; the last bucket is the rest. The count is the sum
-// of the buckets, not a counter read a moment earlier or later: a histogram must agree with itself.
-func durations(desc *prometheus.Desc, buckets []uint64, sum float64, labels ...string) prometheus.Metric {
-	cumulative, total := make(map[float64]uint64, len(buckets)), uint64(0)
-	for i, n := range buckets {
-		total += n
-		if i < len(buckets)-1 {
-			cumulative[float64(uint64(1)<<i)*1e-6] = total
-		}
-	}
-	return prometheus.MustNewConstHistogram(desc, total, sum, cumulative, labels...)
-}
-
-// sizes turns buckets "fewer than 1<<i items" into a histogram with inclusive bounds 0, 1, 3, 7 ...
-func sizes(r Reading) prometheus.Metric {
-	cumulative, total := make(map[float64]uint64, Buckets), uint64(0)
-	for i, n := range r.Sizes {
-		total += n
-		if i < Buckets-1 {
-			cumulative[float64(uint64(1)<<i)-1] = total
-		}
-	}
-	return prometheus.MustNewConstHistogram(stageBatch, total, float64(r.Items), cumulative, r.Name)
 }
 
 // Flow returns the mailboxes and stages registered by SetFlow.

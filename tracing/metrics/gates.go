@@ -60,30 +60,26 @@ func (m *Metrics) Refusals() map[string]uint64 {
 }
 
 var (
-	gateWaiting = prometheus.NewDesc("sluice_gate_waiting",
-		"Requests, entries or messages waiting at the gate.", []string{"gate"}, nil)
-	gateHeld = prometheus.NewDesc("sluice_gate_held_total",
-		"Requests, entries or messages that have had to wait at the gate.", []string{"gate"}, nil)
-	gateClosed = prometheus.NewDesc("sluice_gate_closed_seconds_total",
-		"Time during which anything was waiting at the gate.", []string{"gate"}, nil)
-	gateWait = prometheus.NewDesc("sluice_gate_wait_seconds_total",
-		"Sum of all waits at the gate.", []string{"gate"}, nil)
+	gateWaiting = newFamily(dto.MetricType_GAUGE, "sluice_gate_waiting",
+		"Requests, entries or messages waiting at the gate.", "gate")
+	gateHeld = newFamily(dto.MetricType_COUNTER, "sluice_gate_held_total",
+		"Requests, entries or messages that have had to wait at the gate.", "gate")
+	gateClosed = newFamily(dto.MetricType_COUNTER, "sluice_gate_closed_seconds_total",
+		"Time during which anything was waiting at the gate.", "gate")
+	gateWait = newFamily(dto.MetricType_COUNTER, "sluice_gate_wait_seconds_total",
+		"Sum of all waits at the gate.", "gate")
 )
 
-// Describe implements prometheus.Collector.
-func (g *gates) Describe(out chan<- *prometheus.Desc) {
-	out <- gateWaiting
-	out <- gateHeld
-	out <- gateClosed
-	out <- gateWait
+func (g *gates) register(b builder) {
+	b.registry.addSource(g.collect, gateWaiting, gateHeld, gateClosed, gateWait)
 }
 
-// Collect implements prometheus.Collector.
-func (g *gates) Collect(out chan<- prometheus.Metric) {
+func (g *gates) collect(out scrape) {
 	for name, s := range g.read() {
-		out <- prometheus.MustNewConstMetric(gateWaiting, prometheus.GaugeValue, float64(s.Waiting), name)
-		out <- prometheus.MustNewConstMetric(gateHeld, prometheus.CounterValue, float64(s.Held), name)
-		out <- prometheus.MustNewConstMetric(gateClosed, prometheus.CounterValue, s.Closed.Seconds(), name)
-		out <- prometheus.MustNewConstMetric(gateWait, prometheus.CounterValue, s.Wait.Seconds(), name)
+		gate := label("gate", name)
+		out.add(gateWaiting, float64(s.Waiting), gate)
+		out.add(gateHeld, float64(s.Held), gate)
+		out.add(gateClosed, s.Closed.Seconds(), gate)
+		out.add(gateWait, s.Wait.Seconds(), gate)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // families. A vector has no series until a label set is used. Some gauges end in _total, as they do in etcd, because
 // dashboards rely on those names.
 type Metrics struct {
-	registry *prometheus.Registry
+	registry *Registry
 	live     atomic.Pointer[Live] // written by SetLive; read at a scrape
 	flow     flow
 	turns    turnsFlow
@@ -118,7 +118,7 @@ type Metrics struct {
 
 // New creates the registry and every family in it. extensive adds grpc_server_handling_seconds.
 func New(extensive bool) *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry()}
+	m := &Metrics{registry: newRegistry()}
 	m.live.Store(&Live{})
 	b := builder{m.registry}
 	m.newState(b)
@@ -133,9 +133,11 @@ func New(extensive bool) *Metrics {
 	m.Trace = newTraceMetrics(b, m)
 	b.registry.MustRegister(newClusterVersion(&m.live))
 	b.unused()
-	m.rpc, m.requests = newRPCVectors(b, extensive), newRequests()
+	m.rpc, m.requests = newRPCVectors(b, extensive), newRequests(b)
+	m.flow.register(b)
+	m.gates.register(b)
 	m.registry.MustRegister(
-		&m.flow, &m.turns, &m.gates, m.requests,
+		&m.turns,
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
@@ -143,7 +145,7 @@ func New(extensive bool) *Metrics {
 }
 
 // Registry is the registry to scrape, and to which the scrape handler adds its own families.
-func (m *Metrics) Registry() *prometheus.Registry { return m.registry }
+func (m *Metrics) Registry() *Registry { return m.registry }
 
 func (m *Metrics) newState(b builder) {
 	m.ServerVersion = b.gaugeVec("etcd_server_version",

@@ -29,7 +29,7 @@ type PeerMetrics struct {
 }
 
 // NewPeerMetrics makes the families without a registry: for members that are not scraped.
-func NewPeerMetrics() *PeerMetrics { return newPeers(builder{prometheus.NewRegistry()}) }
+func NewPeerMetrics() *PeerMetrics { return newPeers(builder{newRegistry()}) }
 
 func newPeers(b builder) *PeerMetrics {
 	return &PeerMetrics{

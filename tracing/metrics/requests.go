@@ -3,13 +3,11 @@ package metrics
 import (
 	"sync"
 
-	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // requests measures the latency of unary calls. Unlike etcd's histogram it is always on, and its buckets are finer.
 type requests struct {
-	desc *prometheus.Desc
-
 	mu      sync.Mutex // guards below: RPC adds, a scrape and the Tracer read
 	methods map[string]*method
 }
@@ -19,12 +17,13 @@ type method struct {
 	took          *Durations
 }
 
-func newRequests() *requests {
-	return &requests{
-		desc: prometheus.NewDesc("sluice_request_seconds",
-			"Latency of unary requests, from arrival to response.", []string{"grpc_service", "grpc_method"}, nil),
-		methods: make(map[string]*method),
-	}
+var requestSeconds = newFamily(dto.MetricType_HISTOGRAM, "sluice_request_seconds",
+	"Latency of unary requests, from arrival to response.", "grpc_service", "grpc_method")
+
+func newRequests(b builder) *requests {
+	r := &requests{methods: make(map[string]*method)}
+	b.registry.addSource(r.collect, requestSeconds)
+	return r
 }
 
 // of returns the meter of a method; there is one for each name.
@@ -50,16 +49,14 @@ func (r *requests) find(full string) *Durations {
 	return nil
 }
 
-// Describe implements prometheus.Collector.
-func (r *requests) Describe(out chan<- *prometheus.Desc) { out <- r.desc }
-
-// Collect implements prometheus.Collector. Methods that were never called have no series.
-func (r *requests) Collect(out chan<- prometheus.Metric) {
+// collect adds a series for each method that has been called.
+func (r *requests) collect(out scrape) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range r.methods {
 		if m.took.used() {
-			out <- m.took.collect(r.desc, m.service, m.name)
+			out.addHistogram(requestSeconds, m.took.histogram(),
+				label("grpc_method", m.name), label("grpc_service", m.service))
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
+	"sluice/tracing/metrics"
 )
 
 //go:generate go test -run TestManualLists -rewrite
@@ -71,7 +72,7 @@ func startWithEveryMetric(t *testing.T, flags ...string) *Daemon {
 }
 
 // metricRows returns a table row for each sluice_* metric in the registry, by name.
-func metricRows(t *testing.T, registry *prometheus.Registry) map[string]string {
+func metricRows(t *testing.T, registry *metrics.Registry) map[string]string {
 	families, err := registry.Gather()
 	must(t, err)
 	types := map[string]string{}
