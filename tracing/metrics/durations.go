@@ -77,7 +77,9 @@ func (d *Durations) Read() DurationsReading {
 }
 
 // durationBounds are the upper bounds of all buckets but the last, in seconds. They never change.
-var durationBounds = powersOfTwo(Buckets-1, func(micros float64) float64 { return micros * 1e-6 })
+var durationBounds = boundsOf(0, Buckets-2, 1, fromMicros)
+
+func fromMicros(micros float64) float64 { return micros * 1e-6 }
 
 // histogram makes the histogram of a scrape. Exemplars are on the wire in the protobuf exposition only.
 func (d *Durations) histogram() *dto.Histogram {

@@ -133,8 +133,10 @@ var (
 	stageSync = newFamily(dto.MetricType_HISTOGRAM, "sluice_stage_fsync_seconds",
 		"Time that a stage spent syncing a batch to the disk.", "stage")
 
-	// sizeBounds are the inclusive bounds 0, 1, 3, 7 ... of the buckets "fewer than 1<<i items".
-	sizeBounds = powersOfTwo(Buckets-1, func(items float64) float64 { return items - 1 })
+	// waitBounds go from 4 us to 17 s by powers of four. With all buckets, the waits would be a fifth of a scrape.
+	waitBounds = boundsOf(2, 24, 2, fromMicros)
+	// sizeBounds are the inclusive bounds 0, 1, 3, 7 ... 65,535 of the buckets "fewer than 1<<i items".
+	sizeBounds = boundsOf(0, 16, 1, func(items float64) float64 { return items - 1 })
 )
 
 func (f *flow) register(b builder) {
@@ -163,7 +165,7 @@ func (f *flow) collect(out scrape) {
 		s := box.Stats()
 		name := label("mailbox", s.Name)
 		counters(s, name)
-		out.addHistogram(mailboxWait, histogram(durationBounds, s.WaitBuckets[:], s.WaitTotal.Seconds()), name)
+		out.addHistogram(mailboxWait, histogram(waitBounds, s.WaitBuckets[:], s.WaitTotal.Seconds()), name)
 		for _, v := range f.settingsOf(s.Name) {
 			out.add(mailboxSetting, float64(v.Value), name, label("setting", v.Name))
 		}

@@ -25,33 +25,38 @@ func (s scrape) addHistogram(f *family, h *dto.Histogram, labels ...*dto.LabelPa
 	s[f] = append(s[f], &dto.Metric{Label: labels, Histogram: h})
 }
 
-// histogram has a bucket for each upper bound. counts[i] belongs to bounds[i], and any further counts belong to +Inf.
-// The total is the sum of the counts, and not a counter that was read at another moment, so that they always agree.
-func histogram(bounds []float64, counts []uint64, sum float64) *dto.Histogram {
+// bound is the upper bound of an exported bucket.
+type bound struct {
+	upper float64
+	last  int // the index of the meter's last count that the bucket includes
+}
+
+// boundsOf returns the bounds for every step-th count from first to last, of a meter whose count i ends at upper(1<<i).
+func boundsOf(first, last, step int, upper func(power float64) float64) (bounds []bound) {
+	for i := first; i <= last; i += step {
+		bounds = append(bounds, bound{upper(float64(uint64(1) << i)), i})
+	}
+	return bounds
+}
+
+// histogram exports a meter's counts, with a bucket for each bound. The total is the sum of the counts, and not a
+// counter that was read at another moment, so that they always agree.
+func histogram(bounds []bound, counts []uint64, sum float64) *dto.Histogram {
 	buckets := make([]struct {
 		dto.Bucket
 		count uint64
 	}, len(bounds))
-	h := &dto.Histogram{SampleSum: &sum, Bucket: make([]*dto.Bucket, len(bounds))}
+	h := &dto.Histogram{SampleSum: &sum, Bucket: make([]*dto.Bucket, 0, len(bounds))}
 	var total uint64
 	for i, n := range counts {
 		total += n
-		if i < len(bounds) {
-			b := &buckets[i]
+		if next := len(h.Bucket); next < len(bounds) && bounds[next].last == i {
+			b := &buckets[next]
 			b.count = total
-			b.UpperBound, b.CumulativeCount = &bounds[i], &b.count
-			h.Bucket[i] = &b.Bucket
+			b.UpperBound, b.CumulativeCount = &bounds[next].upper, &b.count
+			h.Bucket = append(h.Bucket, &b.Bucket)
 		}
 	}
 	h.SampleCount = &total
 	return h
-}
-
-// powersOfTwo returns n upper bounds: bound(1), bound(2), bound(4) and so on.
-func powersOfTwo(n int, bound func(power float64) float64) []float64 {
-	bounds := make([]float64, n)
-	for i := range bounds {
-		bounds[i] = bound(float64(uint64(1) << i))
-	}
-	return bounds
 }
