@@ -23,6 +23,8 @@ type kernelCounters struct {
 	longestWait         time.Duration            // of one thread, in total, between the last two readings
 	cores               float64                  // the lowest CPU limit, or 0
 	refreshAt           time.Duration
+	membership          string // the text of /proc/self/cgroup
+	mount, group        string // what cpuCgroup has found for that text
 }
 
 // read returns the totals. They never decrease, even when a thread exits or the process changes cgroup.
@@ -121,10 +123,19 @@ func (k *kernelCounters) period(dir, afterQuota string) float64 {
 }
 
 // cpuCgroup returns the mount point of the CPU controller and the absolute path of the process's cgroup within it.
+// It searches the mount table, which can be long, only until it has a result for the current cgroup.
 func (k *kernelCounters) cpuCgroup() (mount, group string) {
+	if membership := k.text("proc/self/cgroup"); membership != k.membership || k.mount == "" {
+		k.membership = membership
+		k.mount, k.group = k.findCPUCgroup()
+	}
+	return k.mount, k.group
+}
+
+func (k *kernelCounters) findCPUCgroup() (mount, group string) {
 	hasCPU := func(list string) bool { return slices.Contains(strings.Split(list, ","), "cpu") }
 	kind := ""
-	for line := range strings.Lines(k.text("proc/self/cgroup")) {
+	for line := range strings.Lines(k.membership) {
 		switch fields := strings.SplitN(strings.TrimSpace(line), ":", 3); {
 		case len(fields) < 3:
 		case hasCPU(fields[1]):
