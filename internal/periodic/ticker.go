@@ -59,6 +59,11 @@ func (t *Ticker) Stop() {
 	t.ticker.Stop()
 }
 
+// OnGrid lengthens a sleep that starts now by less than Step, so that it ends together with the tickers' ticks.
+func OnGrid(sleep time.Duration) time.Duration {
+	return sleep + untilGrid(time.Since(origin)+sleep, Step)
+}
+
 // untilGrid returns by how much to delay a ticker that starts now. It is 0 for an interval that does not fit the grid,
 // and in the virtual time of tests, which is negative.
 func untilGrid(now, interval time.Duration) time.Duration {

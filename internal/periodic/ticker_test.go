@@ -25,6 +25,19 @@ func TestTickersThatFitTheGridStartOnIt(t *testing.T) {
 	}
 }
 
+func TestSleepIsLengthenedToEndOnTheGrid(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		defer func(saved time.Time) { origin = saved }(origin)
+		origin = time.Now().Add(-30 * ms)
+		for sleep, want := range map[time.Duration]time.Duration{70 * ms: 70 * ms, 71 * ms: 170 * ms, 1000 * ms: 1070 * ms} {
+			if got := OnGrid(sleep); got != want {
+				t.Errorf("a sleep of %v becomes %v, want %v", sleep, got, want)
+			}
+		}
+	})
+}
+
 func TestStopAndResetOutlastTheMoveOntoTheGrid(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*Ticker)

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/periodic"
 	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
@@ -65,7 +66,7 @@ func (g *Guard) Run(ctx context.Context) error {
 			return err
 		}
 		g.expel(local, peers)
-		pause := g.env.Election
+		pause := periodic.OnGrid(g.env.Election)
 		if local.unused() {
 			pause = g.env.Heartbeat
 		}

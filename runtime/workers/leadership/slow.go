@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	finding "sluice/internal/condition"
+	"sluice/internal/periodic"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/runtime/peercall"
@@ -50,6 +51,11 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 		return ctx.Err() == nil && c.cfg.Raft.LeaderTerm() == term
 	}
 	for stillLeads() {
+		if !c.hasRivals() { // a hint would be of no use, and its random timer would wake an idle process
+			core.previous = nil
+			sleep.For(ctx, periodic.OnGrid(hintGapMax))
+			continue
+		}
 		var hint time.Duration
 		if core.previous == nil {
 			hint = c.awaitHint(ctx)
