@@ -55,7 +55,7 @@ func (x extent) check() error {
 	// The newest mark may have been written after the overwrite, so the previous one is checked too.
 	newest := x.id.lastMark.Load()
 	previous := x.id.seenMark.Swap(newest)
-	for _, offset := range []int64{previous, newest} {
+	for _, offset := range slices.Compact([]int64{previous, newest}) {
 		if offset != 0 && x.lostMark(offset) {
 			return fmt.Errorf("log segment %s was truncated or overwritten at offset %d while in use", x.path, offset)
 		}
