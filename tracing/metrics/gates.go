@@ -44,7 +44,8 @@ func (g *gates) read() map[string]mailbox.GateStats {
 
 // Refusals returns sluice_admission_refused_total by gate.
 func (m *Metrics) Refusals() map[string]uint64 {
-	series := make(chan prometheus.Metric)
+	const usualGatesMax = 32 // with room for all, the goroutines need not take turns
+	series := make(chan prometheus.Metric, usualGatesMax)
 	go func() {
 		defer close(series)
 		m.Own.Refused.Collect(series)

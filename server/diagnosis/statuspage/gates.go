@@ -28,8 +28,9 @@ type gateReading struct {
 
 // readGates reads the gates that make work wait, those that reject requests, and the send queues towards peers.
 func readGates(m *metrics.Metrics) map[string]gateReading {
-	gates := map[string]gateReading{}
-	for name, s := range m.Gates() {
+	waits, refusals := m.Gates(), m.Refusals()
+	gates := make(map[string]gateReading, len(waits)+len(refusals))
+	for name, s := range waits {
 		gates[name] = gateReading{GateStats: s}
 	}
 	refuse := func(name string, n uint64) {
@@ -37,7 +38,7 @@ func readGates(m *metrics.Metrics) map[string]gateReading {
 		g.refused += n
 		gates[name] = g
 	}
-	for name, n := range m.Refusals() {
+	for name, n := range refusals {
 		refuse(name, n)
 	}
 	boxes, _ := m.Flow()
