@@ -114,7 +114,7 @@ type CPUMeter struct {
 }
 
 // NewCPUMeter returns a meter for this process.
-func NewCPUMeter() *CPUMeter { return newCPUMeter(kernelFiles{os.DirFS("/")}) }
+func NewCPUMeter() *CPUMeter { return newCPUMeter(os.DirFS("/")) }
 
 func newCPUMeter(root fs.FS) *CPUMeter {
 	return &CPUMeter{kernel: kernelCounters{root: root}, samples: []gometrics.Sample{

@@ -1,30 +1,9 @@
 package tracing
 
 import (
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"testing/fstest"
 )
-
-func TestKernelFilesAreReadWhole(t *testing.T) {
-	root, path := kernelFiles{os.DirFS("/")}, filepath.Join(t.TempDir(), "file")
-	if _, err := fs.ReadFile(root, path[1:]); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a missing file: %v", err)
-	}
-	for _, size := range []int{0, 1, 64, 65, 100_000} {
-		want := strings.Repeat("0123456789", size)[:size]
-		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := fs.ReadFile(root, path[1:]); err != nil || string(got) != want {
-			t.Errorf("read %d of %d bytes: %v", len(got), size, err)
-		}
-	}
-}
 
 func TestCPULimitFollowsALateMountAChangeAndAMove(t *testing.T) {
 	root := fstest.MapFS{}
