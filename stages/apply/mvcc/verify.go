@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"hash/maphash"
 	"runtime/debug"
 
 	"sluice/stages/apply/backend"
@@ -26,7 +25,7 @@ func verify(ctx context.Context, r backend.Reader, visit func(key, value []byte)
 	}
 	compactRev := max(finished, scheduled)
 	order := sequenceAfter(compactRev)
-	lineages, seed := map[[2]uint64]lineage{}, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+	lineages := newLineageTable()
 	backend.ScanRecords(r, "checking the database's records", func(key, value []byte) bool {
 		var rev revision
 		var kv wire.KeyValue
@@ -34,10 +33,7 @@ func verify(ctx context.Context, r backend.Reader, visit func(key, value []byte)
 			err = order.add(rev, value)
 		}
 		if err == nil && rev.main > compactRev {
-			id := [2]uint64{maphash.Bytes(seed[0], kv.Key), maphash.Bytes(seed[1], kv.Key)} // keys can be long
-			l := lineages[id]
-			err = l.add(rev, kv.CreateRevision, kv.Version, compactRev)
-			lineages[id] = l
+			err = lineages.of(kv.Key).add(rev, kv.CreateRevision, kv.Version, compactRev)
 		}
 		visit(key, value)
 		return err == nil && ctx.Err() == nil
