@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/changed"
-	"sluice/internal/progress"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -23,13 +22,26 @@ import (
 	"sluice/stages/apply/mvcc"
 )
 
+// bytesPerView is how much verifyImage checks before it takes a new view.
+const bytesPerView = 256 << 20
+
 // verifyImage decodes every bucket of a snapshot, so that damage stops this member and not the receiver or a later
-// restore.
-func verifyImage(ctx context.Context, r backend.Reader) error {
+// restore. It also compares the records up to revision with the index, so that a changed key or value reaches neither a
+// backup nor another member. It reads only r: a view's own reader may wait for a remap, which waits for r.
+func (s *Stage) verifyImage(ctx context.Context, r backend.Reader, revision int64, generation int) error {
 	if err := verifyTables(r); err != nil {
 		return err
 	}
-	return mvcc.Verify(ctx, r)
+	acquire := func() (*mvcc.View, func()) {
+		view := s.View()
+		return view.KV, view.Release
+	}
+	with := mvcc.Comparison{Last: revision, BytesPerView: bytesPerView, Acquire: acquire}
+	difference, err := mvcc.VerifyAndCompare(ctx, r, with)
+	if difference != nil && !errors.Is(difference, mvcc.ErrEnded) {
+		s.audit(generation, difference)
+	}
+	return cmp.Or(err, difference)
 }
 
 // verifyTables decodes every bucket but key.
@@ -40,36 +52,6 @@ func verifyTables(r backend.Reader) (err error) {
 	_, authErr := auth.Load(r, discardWrites{}, nil)
 	_, alarmErr := alarms.Load(r, discardWrites{})
 	return backend.Report(r, cmp.Or(membersErr, leaseErr, authErr, alarmErr, checkTables(r)))
-}
-
-// bytesPerView is how much verifyValues checks before it takes a new view.
-const bytesPerView = 256 << 20
-
-// verifyValues compares a snapshot's records up to revision with the index, so that a changed key or value reaches
-// neither a backup nor another member. It reads only r: a view's own reader may wait for a remap, which waits for r.
-func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int64, generation int) (err error) {
-	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
-	check := func(from mvcc.Position) (mvcc.SliceDigest, error) {
-		view := s.View()
-		defer view.Release()
-		if view.reader == nil {
-			return mvcc.SliceDigest{}, mvcc.ErrEnded
-		}
-		slice, err := view.KV.CheckSlice(r, from, bytesPerView)
-		if err != nil {
-			s.audit(generation, err)
-		}
-		return slice, err
-	}
-	step := progress.Begin(s.log, "comparing the database with the key index", revision, progress.Revisions)
-	defer step.End()
-	for slice := (mvcc.SliceDigest{Next: mvcc.Position{Last: revision}}); slice.Next != (mvcc.Position{}); {
-		if slice, err = check(slice.Next); err != nil || ctx.Err() != nil {
-			return cmp.Or(err, ctx.Err())
-		}
-		step.Set(slice.Next.Revision)
-	}
-	return nil
 }
 
 // audit reports a difference between the database and the state in memory, or nil once a snapshot has replaced both.

@@ -97,10 +97,7 @@ func (s *Stage) snapshotVerifier() (func(context.Context, backend.Reader) error,
 	}
 	generation, revision := s.Installed(), s.Revision()
 	return func(ctx context.Context, r backend.Reader) error {
-		if err := verifyImage(ctx, r); err != nil {
-			return err
-		}
-		return s.verifyValues(ctx, r, revision, generation)
+		return s.verifyImage(ctx, r, revision, generation)
 	}, nil
 }
 

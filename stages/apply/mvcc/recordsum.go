@@ -32,7 +32,7 @@ func (s *Store) compareSum(r backend.Reader) {
 // stored sum.
 func VerifyWithSum(ctx context.Context, r backend.Reader) (differs bool, err error) {
 	var sum uint32
-	if err := verify(ctx, r, func(key, value []byte) { sum += sumOf(key, value) }); err != nil {
+	if err := verify(ctx, r, func(rec *storedRecord) { sum += sumOf(rec.key, rec.value) }); err != nil {
 		return false, err
 	}
 	stored := backend.StoredRecordSum(r)

@@ -11,7 +11,6 @@ import (
 
 	"sluice/internal/changed"
 	"sluice/stages/apply/backend"
-	"sluice/stages/wire"
 )
 
 // recordOverheadBytes is added to the size of each record in a slice, so that small records count for their CPU cost.
@@ -46,50 +45,91 @@ type SliceDigest struct {
 func (v *View) CheckSlice(r backend.Reader, from Position, bytesMax int64) (d SliceDigest, err error) {
 	defer runtime.KeepAlive(v) // the value cache's memory is reused once no view can reach it
 	d = SliceDigest{Revision: v.rev, CompactRevision: max(v.compactRev, 0)}
+	check := v.beginSlice(from, bytesMax)
+	var rec storedRecord
+	r.Scan(backend.Key, check.begin.append(nil), check.end.append(nil), func(key, value []byte) bool {
+		check.err = rec.read(key, value)
+		if check.err == nil && check.add(&rec) {
+			d.Hash = crc32.Update(crc32.Update(d.Hash, castagnoli, key), castagnoli, value)
+		}
+		return !check.stopped()
+	})
+	d.Bytes, d.Next = check.bytes, check.next
+	return d, check.finish()
+}
+
+// sliceCheck compares the records of one slice, in order, with the index and the value cache of a view.
+type sliceCheck struct {
+	view       *View
+	begin, end revision // end is the first revision after the pass
+	bytesMax   int64
+
+	order        sequence
+	bytes        int64
+	compacted    int      // records that count although they are not above the compaction revision
+	next         Position // set once the slice is full
+	changedValue error    // the first; the check continues, to find all of them
+	err          error    // any other difference
+}
+
+func (v *View) beginSlice(from Position, bytesMax int64) *sliceCheck {
 	last := v.rev
 	if from != (Position{}) {
 		last = min(last, from.Last)
 	}
-	begin, end := from.record(), revision{main: last + 1}
-	order := sequenceAt(begin, v.compactRev)
-	compacted := 0 // records that are hashed although they are not above the compaction revision
-	var changedValue error
-	r.Scan(backend.Key, begin.append(nil), end.append(nil), func(key, value []byte) bool {
-		var rev revision
-		var readable bool
-		rev, readable, err = v.checkStored(key, value, &order)
-		if errors.Is(err, changed.Err) { // the scan continues, to find all of them
-			changedValue, err = cmp.Or(changedValue, err), nil
-		}
-		if err != nil || !readable {
-			return err == nil
-		}
-		if d.Bytes >= bytesMax {
-			d.Next = Position{Revision: rev.main, Sub: rev.number(), Last: last}
-			return false
-		}
-		if rev.main <= v.compactRev {
-			compacted++
-		}
-		d.Bytes += int64(len(value)) + recordOverheadBytes
-		d.Hash = crc32.Update(crc32.Update(d.Hash, castagnoli, key), castagnoli, value)
-		return true
-	})
+	return &sliceCheck{
+		view: v, begin: from.record(), end: revision{main: last + 1}, bytesMax: bytesMax,
+		order: sequenceAt(from.record(), v.compactRev),
+	}
+}
+
+// add checks the next record, and reports whether it counts for the slice. The first one that does not fit is checked
+// too, and becomes the start of the next slice.
+func (c *sliceCheck) add(rec *storedRecord) bool {
+	c.err = c.order.add(rec.rev, rec.value)
+	if c.err != nil {
+		return false
+	}
+	readable, err := c.view.checkStored(rec)
 	switch {
-	case err != nil || changedValue != nil:
-		return d, cmp.Or(err, changedValue)
-	case d.Next != Position{}:
-		end = d.Next.record()
-	case begin.main <= last:
-		if err := order.reached(last); err != nil {
-			return d, err
+	case errors.Is(err, changed.Err):
+		c.changedValue = cmp.Or(c.changedValue, err)
+		return false
+	case err != nil || !readable:
+		c.err = err
+		return false
+	case c.bytes >= c.bytesMax:
+		c.next = Position{Revision: rec.rev.main, Sub: rec.rev.number(), Last: c.end.main - 1}
+		return false
+	}
+	if rec.rev.main <= c.view.compactRev {
+		c.compacted++
+	}
+	c.bytes += int64(len(rec.value)) + recordOverheadBytes
+	return true
+}
+
+// stopped reports whether the slice takes no more records.
+func (c *sliceCheck) stopped() bool { return c.err != nil || c.next != Position{} }
+
+// finish returns the difference that add has found, or else looks for missing records.
+func (c *sliceCheck) finish() error {
+	end := c.end
+	switch {
+	case c.err != nil || c.changedValue != nil:
+		return cmp.Or(c.err, c.changedValue)
+	case c.next != Position{}:
+		end = c.next.record()
+	case c.begin.main < end.main:
+		if err := c.order.reached(end.main - 1); err != nil {
+			return err
 		}
 	}
-	if want := v.countCompacted(begin, end); compacted != want {
-		return d, fmt.Errorf("revisions %d to %d have %d records that outlive the compaction, but the index has %d",
-			begin.main, end.main, compacted, want)
+	if want := c.view.countCompacted(c.begin, end); c.compacted != want {
+		return fmt.Errorf("revisions %d to %d have %d records that outlive the compaction, but the index has %d",
+			c.begin.main, end.main, c.compacted, want)
 	}
-	return d, nil
+	return nil
 }
 
 // sequenceAt returns the sequence of a scan that starts at the record first.
@@ -105,15 +145,9 @@ func sequenceAt(first revision, compactRev int64) sequence {
 	return s
 }
 
-// checkStored checks one key and value of bucket key, and reports whether a read can reach the record.
-func (v *View) checkStored(key, value []byte, order *sequence) (rev revision, readable bool, err error) {
-	var kv wire.KeyValue
-	if rev, kv, err = readRecord(key, value); err == nil {
-		err = order.add(rev, value)
-	}
-	if err != nil {
-		return rev, false, err
-	}
+// checkStored compares a record with the index and the value cache, and reports whether a read can reach it.
+func (v *View) checkStored(rec *storedRecord) (readable bool, err error) {
+	rev, kv, key, value := rec.rev, &rec.kv, rec.key, rec.value
 	p := v.tree.page(kv.Key)
 	i, found := p.find(kv.Key)
 	var indexed record
@@ -123,28 +157,28 @@ func (v *View) checkStored(key, value []byte, order *sequence) (rev revision, re
 			indexed, found = p.survivor(i, v.compactRev)
 		}
 		if !found || indexed.revision() != rev {
-			return rev, false, nil // if damage hides a survivor, countCompacted misses it
+			return false, nil // if damage hides a survivor, countCompacted misses it
 		}
 	case found:
 		indexed, found = p.lookUp(i, rev)
 	}
 	switch {
 	case !found:
-		return rev, false, recordError(rev, "is not in the index")
+		return false, recordError(rev, "is not in the index")
 	case rev.deleted():
-		return rev, true, nil
+		return true, nil
 	}
 	e := p.entry(i)
-	if int(indexed.size) != len(value) || e.revision() == rev && !e.matches(&kv, len(value)) {
-		return rev, false, recordError(rev, "differs from the index")
+	if int(indexed.size) != len(value) || e.revision() == rev && !e.matches(kv, len(value)) {
+		return false, recordError(rev, "differs from the index")
 	}
 	if sum := sumOf(key, value); sum != indexed.sum {
-		return rev, false, v.report(kv.Key, indexed, sum)
+		return false, v.report(kv.Key, indexed, sum)
 	}
 	if cached := v.cached(e); e.revision() == rev && cached != nil && !bytes.Equal(cached, value) {
-		return rev, false, recordError(rev, "differs from the value cache")
+		return false, recordError(rev, "differs from the value cache")
 	}
-	return rev, true, nil
+	return true, nil
 }
 
 // survivor returns the record of entry i that a read at compactRev sees. The empty record that a restore with a bumped

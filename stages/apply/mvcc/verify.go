@@ -14,10 +14,11 @@ import (
 // Verify reads every record in r and reports the first that is invalid or missing as damage. It makes the same
 // checks as Load, and stops early if ctx ends.
 func Verify(ctx context.Context, r backend.Reader) error {
-	return verify(ctx, r, func(_, _ []byte) {})
+	return verify(ctx, r, func(*storedRecord) {})
 }
 
-func verify(ctx context.Context, r backend.Reader, visit func(key, value []byte)) (err error) {
+// verify is Verify, and calls visit with each record that has passed.
+func verify(ctx context.Context, r backend.Reader, visit func(*storedRecord)) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	finished, scheduled, err := compactionRevisions(r)
 	if err != nil {
@@ -26,16 +27,17 @@ func verify(ctx context.Context, r backend.Reader, visit func(key, value []byte)
 	compactRev := max(finished, scheduled)
 	order := sequenceAfter(compactRev)
 	lineages := newLineageTable()
+	var rec storedRecord
 	backend.ScanRecords(r, "checking the database's records", func(key, value []byte) bool {
-		var rev revision
-		var kv wire.KeyValue
-		if rev, kv, err = readRecord(key, value); err == nil {
-			err = order.add(rev, value)
+		if err = rec.read(key, value); err == nil {
+			err = order.add(rec.rev, value)
 		}
-		if err == nil && rev.main > compactRev {
-			err = lineages.of(kv.Key).add(rev, kv.CreateRevision, kv.Version, compactRev)
+		if err == nil && rec.rev.main > compactRev {
+			err = lineages.of(rec.kv.Key).add(rec.rev, rec.kv.CreateRevision, rec.kv.Version, compactRev)
 		}
-		visit(key, value)
+		if err == nil {
+			visit(&rec)
+		}
 		return err == nil && ctx.Err() == nil
 	})
 	return cmp.Or(backend.Report(r, err), ctx.Err())
@@ -58,6 +60,20 @@ func readRecord(key, value []byte) (rev revision, kv wire.KeyValue, err error) {
 		err = checkRecord(&kv, rev, value)
 	}
 	return rev, kv, err
+}
+
+// storedRecord is one key and value of bucket key, with their decoded forms.
+type storedRecord struct {
+	key, value []byte
+	rev        revision
+	kv         wire.KeyValue
+}
+
+// read is readRecord into s.
+func (s *storedRecord) read(key, value []byte) (err error) {
+	s.key, s.value = key, value
+	s.rev, s.kv, err = readRecord(key, value)
+	return err
 }
 
 // checkRecord decodes value into kv and checks that it can be the record of rev. An empty value passes: a restore
