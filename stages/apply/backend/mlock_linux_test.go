@@ -46,6 +46,9 @@ func TestOnlyTheCurrentFileIsLockedInMemory(t *testing.T) {
 	noError(t, r.Defragment(t.Context()))
 	check("while the replaced file has a reader")
 	old.Release()
+	// With large pages, the next commit needs a new mapping, which would wait for a newer view than old.
+	r.shutInOrder()
+	r = start(t, r.cfg)
 
 	r.Writer().Put(Key, revKey(2, 0), make([]byte, 100_000))
 	r.commit(2)
