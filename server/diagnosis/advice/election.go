@@ -18,16 +18,21 @@ func (c *cluster) lastChange() (last calls.Election, changed bool) {
 	return last, changesLeader(last)
 }
 
-// formerLeaderOf returns the previous leader if s is about it alone, and has delayed the clients of other members too.
-// The interval then includes requests from before the change.
+// formerLeaderOf returns the previous leader if its links have caused s, and have delayed the clients of other members
+// too. The interval then includes requests from before the change.
 func (c *cluster) formerLeaderOf(s suspect) string {
 	last, changed := c.lastChange()
 	former := []string{last.From}
-	if changed && last.From != c.leader && slices.Equal(s.where.leading(), former) &&
-		!slices.Equal(s.called.leading(), former) {
-		return last.From
+	if !changed || last.From == c.leader || !slices.Equal(s.where.leading(), former) ||
+		slices.Equal(s.called.leading(), former) {
+		return ""
 	}
-	return ""
+	// A verdict names the leader for a distant follower's link too, so the former leader must be slow itself.
+	delay := max(c.member(last.From).Ack, c.meters(last.From).Quorum.mean())
+	if delay < 2*max(feltSeconds, c.quorumAck()) {
+		return ""
+	}
+	return last.From
 }
 
 func changesLeader(e calls.Election) bool { return e.From != "" && e.From != e.To }

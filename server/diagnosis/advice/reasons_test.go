@@ -127,7 +127,11 @@ func TestCureForADiskOrLinkFitsTheCluster(t *testing.T) {
 }
 
 func TestSlowLinksOfAFormerLeaderAreNotBlamedOnItsSuccessor(t *testing.T) {
-	moved := func(m []Member) { m[0].Election = calls.Election{From: "m3", To: "m1", Changes: 1, Age: 5} }
+	elected := func(m []Member) { m[0].Election = calls.Election{From: "m3", To: "m1", Changes: 1, Age: 5} }
+	moved := func(m []Member) {
+		elected(m)
+		m[1].Ack, m[2].Ack = 0.002, 0.1
+	}
 	const former = "between the former leader m3 and its peers"
 	checkReasons(t, []adviceCase{
 		{"clients of the successor", []change{moved, serves(0, 500, tally{"network m3": 70})}, "network", former},
@@ -137,6 +141,16 @@ func TestSlowLinksOfAFormerLeaderAreNotBlamedOnItsSuccessor(t *testing.T) {
 		}, {
 			"its own clients", []change{moved, serves(0, 0, nil), serves(2, 500, tally{"network m3": 70})},
 			"network", "from m3 to the leader m1",
+		}, {
+			"its links have recovered", []change{elected, serves(0, 500, tally{"network m3": 70}), func(m []Member) {
+				m[1].Ack, m[2].Ack, m[2].Meters.Quorum = 0.002, 0.002, Timing{100, 10}
+			}}, "network", former,
+		}, {
+			"a distant follower", []change{elected, serves(0, 0, nil), serves(1, 500, tally{"network m3": 70}),
+				func(m []Member) { m[1].Ack, m[2].Ack = 0.1, 0.002 }}, "network", "from m2 to the leader m1",
+		}, {
+			"the quorum still needs it", []change{elected, serves(0, 500, tally{"network m3": 70}),
+				func(m []Member) { m[2].Ack = 0.1 }}, "network", "is the limit",
 		}, {
 			"the successor's links are slow too", []change{moved, serves(0, 500, tally{"network m3": 40, "network m1": 30})},
 			"network", "between the leader m1 and its peers",
