@@ -98,8 +98,8 @@ func (m *Member) DBSize() (total, inUse, quota int64) {
 	return total, inUse, m.cfg.QuotaBytes
 }
 
-// BufferedBytes returns the size of the changes that have been handed to the database writer and are not yet committed.
-func (m *Member) BufferedBytes() int64 { return m.backend.SealedBytes() }
+// BufferedBytes returns the size of the changes that have been applied and are not yet in the database.
+func (m *Member) BufferedBytes() int64 { return m.backend.UnflushedBytes() }
 
 // Snapshot returns the length and the content of a consistent image of the database. The caller closes it.
 // The image is checked while it is read: damage fails the call or a read, always before the end.

@@ -106,11 +106,14 @@ func logMemory(log *zap.Logger, p *memory.Plan) {
 // memoryUsage reads each owner's use and its current budget, which sluice tune may have changed.
 func (d *Daemon) memoryUsage() memory.Usage {
 	p, own := &d.memory, d.metrics.Own
+	// The entries that wait for a stalled disk are in the log too, but count only towards the append backlog.
+	unsynced := int64(metrics.Value(own.RaftUnsyncedBytes))
 	used := map[string]int64{
 		memory.ValueCache:      int64(metrics.Value(own.ValueCacheBytes)),
 		memory.ReadBudget:      d.clients.ReadBudgetUsed(),
 		memory.WatchWindow:     int64(metrics.Value(own.WatchWindowBytes)),
-		memory.RaftLog:         int64(metrics.Value(own.RaftLogBytes)),
+		memory.RaftLog:         max(int64(metrics.Value(own.RaftLogBytes))-unsynced, 0),
+		memory.PeerQueues:      unsynced,
 		memory.RaftUncommitted: int64(metrics.Value(own.RaftBacklogBytes)),
 	}
 	boxes, _ := d.metrics.Flow()

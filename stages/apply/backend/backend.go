@@ -134,6 +134,7 @@ type Backend struct {
 	discards sync.WaitGroup // of replaced files; the closer adds to it
 
 	openBytes              atomic.Int64 // published by apply: the size of current after the last entry
+	sealedBytes            atomic.Int64 // the size of sealed; written with it
 	pending                atomic.Bool  // published by apply: current has changes
 	many                   atomic.Bool  // published by apply: current has more than a few changes
 	active                 atomic.Bool  // set by apply, cleared by Run: there was a change since the last tick
@@ -244,6 +245,7 @@ func (b *Backend) Seal(ctx context.Context, s Seal) error {
 	b.mu.Lock()
 	b.sealed = append(b.sealed, full)
 	b.sealedCount++
+	b.sealedBytes.Add(full.bytes)
 	b.mu.Unlock()
 	b.current, b.last = newBuffer(min(len(full.run), int(b.batchLimit.Load()))), s
 	b.openBytes.Store(0)

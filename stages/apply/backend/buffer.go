@@ -109,18 +109,8 @@ func (b *buffer) changes(fn func(c change) error) error {
 	return nil
 }
 
-// SealedBytes returns the size of the sealed buffers that are not in the file yet. Any goroutine may call it.
-func (b *Backend) SealedBytes() (n int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, s := range b.sealed {
-		n += s.bytes
-	}
-	return n
-}
-
 // UnflushedBytes returns the size of all changes that are not in the file yet. Any goroutine may call it.
-func (b *Backend) UnflushedBytes() int64 { return b.openBytes.Load() + b.SealedBytes() }
+func (b *Backend) UnflushedBytes() int64 { return b.openBytes.Load() + b.sealedBytes.Load() }
 
 // fullness is 1 when apply must wait for the writer. A stall under a light load finds the sealed buffers nearly empty,
 // so the current one may use their room, up to the size of the largest commit.

@@ -310,6 +310,9 @@ func (b *Backend) publish(t *txn, n int) {
 		b.base = newBase()
 		b.base.fill(t)
 	}
+	for _, s := range b.sealed[:n] {
+		b.sealedBytes.Add(-s.bytes)
+	}
 	b.sealed = slices.Delete(b.sealed, 0, n)
 	b.flushedCount += uint64(n)
 	b.durable = Seal{Index: t.index, Term: t.term}
