@@ -60,6 +60,9 @@ func (g growth) of(prefix, part string) (sum float64) {
 // mallocs is the name under which a growth holds the result of allocations.
 const mallocs = "mallocs"
 
+// allocationsPerPing is what both ends of a ping between two members allocate.
+const allocationsPerPing = 200
+
 // allocations returns how many objects a member has allocated. A scrape has that too, but allocates as much as hundreds
 // of puts.
 func allocations(t *testing.T, d *process.Daemon) float64 {
@@ -123,6 +126,9 @@ func TestWorkPerPutIsBounded(t *testing.T) {
 			got := 0.0
 			for _, m := range members {
 				got += m.of(b.prefix, b.part)
+				if b.prefix == mallocs { // a busy machine can make the leader look for a faster voter
+					got -= allocationsPerPing * m.of("sluice_handover_pings_total", "")
+				}
 			}
 			// A put that meets a tick or a heartbeat can take an extra step, and the start-up may not have ended.
 			most := 1.1*b.perPut*puts + b.perSecond*members[0].seconds + 10

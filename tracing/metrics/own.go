@@ -30,6 +30,7 @@ type Own struct {
 	MembershipChanges   *prometheus.CounterVec // sluice_membership_changes_total{action}
 	MaxLearnersMismatch prometheus.Gauge       // sluice_max_learners_mismatch
 	StepDowns           *prometheus.CounterVec // sluice_leader_step_downs_total{reason}
+	HandoverPings       prometheus.Counter     // sluice_handover_pings_total
 	Repairs             prometheus.Counter     // sluice_repair_completed_total
 	RepairCopiesSent    prometheus.Counter     // sluice_repair_copies_sent_total
 	BuildInfo           *prometheus.GaugeVec   // sluice_build_info{version,build}
@@ -47,6 +48,8 @@ func newOwn(b builder) *Own {
 		AppendsDropped: b.counter("sluice_raft_append_dropped_total",
 			"Appends from the leader dropped because the disk or apply lagged."),
 		LeaderLosses: b.counter("sluice_leader_losses_total", "Elections other than leadership transfers."),
+		HandoverPings: b.counter("sluice_handover_pings_total",
+			"Pings that this member has sent because the leader suspected that it was slow."),
 		StepDowns: b.counterVec("sluice_leader_step_downs_total",
 			"Times that this member gave up leadership by itself: because it was slow or fenced, or for its disk or space.",
 			"reason"),

@@ -72,6 +72,7 @@ type Config struct {
 	Handover    bool                   // --slow-leader-handover
 	Usage       func() Usage           // nil if the member takes no part in surveys
 	SteppedDown func(reason string)    // optional
+	Pinged      func()                 // optional; called for each ping that this member sends in a survey
 	// Lifetime returns the context of the started member. It ends on a failure or a hard stop.
 	Lifetime func() context.Context
 }

@@ -25,7 +25,7 @@ const (
 
 const (
 	measureFor  = 2 * time.Second
-	pingGap     = 100 * time.Millisecond // the mean time between a response and the next ping
+	pingGap     = 50 * time.Millisecond // the mean time between a response and the next ping
 	pingTimeout = time.Second
 	// Every largeEvery-th ping has largeBytes, which fit into TCP's first window. The time that they add shows the
 	// link's bandwidth.
@@ -87,6 +87,9 @@ func (c *Controller) ping(ctx context.Context, id uint64, until time.Time) (p pi
 		_, err := c.cfg.Network.Call(call, id, callPing, request)
 		cancel()
 		took := time.Since(due)
+		if c.cfg.Pinged != nil {
+			c.cfg.Pinged()
+		}
 		if errors.Is(err, peer.ErrNoHandler) {
 			return pings{}
 		} else if err != nil {

@@ -238,7 +238,7 @@ func TestMeanPingCountsAPauseByItsLength(t *testing.T) {
 		t.Errorf("a steady link has a mean of %v and %.0f bytes a second", mean, rate)
 	}
 	// A request at a random time meets a freeze of 300 ms in 2 s with a chance of 15 %, and then waits for half of it.
-	frozen := pings{small: append(slices.Repeat([]time.Duration{0}, 17), 250*ms)}
+	frozen := pings{small: append(slices.Repeat([]time.Duration{0}, 34), 275*ms)}
 	if mean := frozen.mean(); mean != 22500*time.Microsecond {
 		t.Errorf("a peer that froze once has a mean of %v", mean)
 	}
