@@ -46,10 +46,10 @@ func TestUnacknowledgedAppendsAreLimited(t *testing.T) {
 func TestEntriesHandedToApplyFollowTheQueueSize(t *testing.T) {
 	const entryBytes = 1_000_000
 	for _, c := range []struct {
-		queueBytes     int64
-		written, batch int
-	}{{2 << 20, 2, 2}, {2 << 20, 20, 2}, {0, 16, 16}, {0, 20, 16}} {
-		cl := newCluster(t, 1, func(s *Settings) { s.AppendBytesMax = c.queueBytes })
+		queueBytes, applyingBytes int64
+		written, batch            int
+	}{{2 << 20, 0, 2, 2}, {2 << 20, 0, 20, 2}, {8 << 20, 2 << 20, 20, 2}, {0, 0, 16, 16}, {0, 0, 20, 16}} {
+		cl := newCluster(t, 1, func(s *Settings) { s.AppendBytesMax, s.ApplyingBytesMax = c.queueBytes, c.applyingBytes })
 		l := cl.elect()
 		before, entries := l.index, make([]*raftpb.Entry, c.written)
 		for i := range entries {
