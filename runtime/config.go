@@ -120,7 +120,7 @@ type Config struct {
 	BufferBytes      int64 // of each of the three buffers of changes that wait for the database
 	PeerBytes        int64 // of entries from the leader that are queued, and of those that wait for the disk
 	ApplyBytes       int64 // of committed entries that wait for apply; by default, there is no limit
-	ApplyingBytes    int64 // of those that apply has taken; by default, PeerBytes
+	ApplyingBytes    int64 // of those that apply takes at once, and that a catch-up may queue; by default, PeerBytes
 	ResponseBytesMax int64 // of the response of a transaction or delete; a write takes effect regardless
 	SnapshotBytes    int64 // of applied entries that trigger a snapshot before SnapshotCount does
 

@@ -31,7 +31,7 @@ type Settings struct {
 	LogBytesMax         int64  // (64 MiB) of entries in memory, as far as they are applied, --raft-log-bytes
 	AppendBytesMax      int64  // (64 MiB) waiting for the disk, above which a follower drops MsgApp
 	ApplyBytesMax       int64  // (no limit) committed but not applied, above which it does so too
-	ApplyingBytesMax    int64  // (AppendBytesMax) of those, above which it delays acknowledgements while it catches up
+	ApplyingBytesMax    int64  // (AppendBytesMax) committed but not applied; see applyingBytes and paces
 	UnsyncedBytesMax    int64  // (none) applied before this member has synced them, --raft-unsynced-bytes
 	BacklogBytes        int64  // (64 MiB) --raft-uncommitted-bytes: from there on propose waits for apply
 	UncommittedBytesMax uint64 // (256 MiB) raft's own backstop above propose's --raft-uncommitted-bytes

@@ -49,7 +49,7 @@ func newOwn(b builder) *Own {
 			"Appends from the leader dropped because the disk or apply lagged."),
 		LeaderLosses: b.counter("sluice_leader_losses_total", "Elections other than leadership transfers."),
 		HandoverPings: b.counter("sluice_handover_pings_total",
-			"Pings that this member has sent because the leader suspected that it was slow."),
+			"Pings that this member has sent to its peers, so that a leader can find a faster voter."),
 		StepDowns: b.counterVec("sluice_leader_step_downs_total",
 			"Times that this member gave up leadership by itself: because it was slow or fenced, or for its disk or space.",
 			"reason"),

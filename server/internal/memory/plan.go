@@ -85,7 +85,7 @@ type Plan struct {
 	ResponseBytes int64 // larger responses are refused; also the read budget's ceiling
 	SnapshotBytes int64 // of log entries between two snapshots; a restart holds those after the last one in memory
 	ApplyBytes    int64 // of committed entries that wait for apply; a follower with more takes no new ones
-	ApplyingBytes int64 // of those that apply has taken; it copies each of them several times
+	ApplyingBytes int64 // of those that apply takes at once, and that a catch-up may queue
 	Warnings      []string
 
 	// RunningWritesBytes bounds the running writes of each size class. It admits twice the data of RaftUncommitted:
