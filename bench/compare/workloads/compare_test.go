@@ -38,7 +38,7 @@ func TestCompareAlone(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "results.json")
 	var out bytes.Buffer
 	o, err := parseCompare(testHost(&out), []string{
-		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "300", "-duration", "1m", "-only", "w1,W4,get,W9",
+		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "300", "-duration", "1m", "-only", "w1,W4,get",
 		"-json", file, "-dir", t.TempDir(), "-mailbox-apply", "7", "-details",
 	})
 	if err != nil {
@@ -59,17 +59,8 @@ func TestCompareAlone(t *testing.T) {
 			continue
 		}
 		s := c.Sluice[0]
-		want := float64(ops)
-		switch {
-		case strings.HasPrefix(c.Cell, "10 watchers of a key each"):
-			want = 500
-		case strings.HasPrefix(c.Cell, "10 watchers of all keys"):
-			want = 5000
-		case strings.Contains(c.Cell, "100x1000"):
-			want = 300
-		}
-		if s[workload.Ops] != want {
-			t.Errorf("%s: %v operations, want %v", c.Cell, s[workload.Ops], want)
+		if s[workload.Ops] != ops {
+			t.Errorf("%s: %v operations, want %v", c.Cell, s[workload.Ops], ops)
 		}
 		if s[workload.CPU] <= 0 || s[workload.Resident] <= 0 || s[workload.Reads] <= 0 || s[workload.Switches] <= 0 {
 			t.Errorf("%s: not everything was measured: %v", c.Cell, s)
@@ -81,7 +72,7 @@ func TestCompareAlone(t *testing.T) {
 			t.Errorf("%s is in no table", c.Cell)
 		}
 	}
-	if families["W1"] != 2 || families["W4"] != 2 || families["W5"] < 6 || families["W9"] != 2 {
+	if families["W1"] != 2 || families["W4"] != 2 || families["W5"] < 6 {
 		t.Errorf("cells of each family: %v", families)
 	}
 	if len(saved.SluiceFlags) != 1 || saved.SluiceFlags[0] != "--mailbox-apply=7" {

@@ -107,8 +107,7 @@ func (m Metric) More() bool { return m == Rate || m.Inverse() }
 // All returns every family, in order.
 func All(s Settings) []Family {
 	return []Family{
-		putLatency(s), puts(s), putRates(s), txns(s), gets(s), mixes(s), lists(s), fanOut(s), catchUp(s), leases(s),
-		compactions(s), restarts(s), clusters(s), secured(s), memory(s), securedClusters(s),
-		connections(s), slowDisks(s),
+		putLatency(s), puts(s), putRates(s), txns(s), gets(s), mixes(s), lists(s), fanOut(s), leases(s), clusters(s),
+		secured(s), memory(s), securedClusters(s), connections(s), slowDisks(s),
 	}
 }

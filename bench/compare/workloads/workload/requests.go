@@ -135,13 +135,10 @@ func appendPuts(dst []byte, first, n int, value []byte) []byte {
 }
 
 // appendWatch appends a WatchRequest that creates a watcher.
-func appendWatch(dst []byte, key, end string, revision int64) []byte {
+func appendWatch(dst []byte, key, end string) []byte {
 	create := appendBytes(nil, 1, []byte(key))
 	if end != "" {
 		create = appendBytes(create, 2, []byte(end))
-	}
-	if revision != 0 {
-		create = appendInt(create, 3, revision)
 	}
 	return appendBytes(dst, 1, create)
 }

@@ -39,9 +39,8 @@ type crowd struct {
 type watch struct {
 	conns, streams, perStream int
 	of                        func(i int) (key, end string)
-	revision                  int64 // where to begin; 0 is now
-	timed                     bool  // values begin with the time when they were sent
-	polite                    bool  // the clients' work gives way to all other, see politely
+	timed                     bool // values begin with the time when they were sent
+	polite                    bool // the clients' work gives way to all other, see politely
 }
 
 // join opens a crowd and returns once all watchers exist.
@@ -81,7 +80,7 @@ func (l *watching) run(w watch, first, n int) {
 			s := l.conn.Open(methodWatch)
 			for i := range w.perStream {
 				key, end := w.of(stream*w.perStream + i)
-				msg = appendWatch(msg[:0], key, end, w.revision)
+				msg = appendWatch(msg[:0], key, end)
 				for !l.conn.CanOpen(len(msg)) {
 					if err := l.conn.Poll(time.Time{}); err != nil {
 						return err
@@ -286,7 +285,7 @@ func (m *Member) joinDeaf(ctx context.Context, w watch, streams int) (leave func
 		s := c.Open(methodWatch)
 		for i := range w.perStream {
 			key, end := w.of(i)
-			if err := c.Send(s, appendWatch(nil, key, end, 0), false); err != nil {
+			if err := c.Send(s, appendWatch(nil, key, end), false); err != nil {
 				closeAll(conns)
 				return nil, err
 			}

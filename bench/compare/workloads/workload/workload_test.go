@@ -35,8 +35,8 @@ func TestRequests(t *testing.T) {
 		}},
 		Success: []*pb.RequestOp{put}, Failure: []*pb.RequestOp{get},
 	})
-	check(appendWatch(nil, "k", "l", 3), &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
-		CreateRequest: &pb.WatchCreateRequest{Key: k, RangeEnd: []byte("l"), StartRevision: 3},
+	check(appendWatch(nil, "k", "l"), &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: k, RangeEnd: []byte("l")},
 	}})
 	var txn pb.TxnRequest
 	if err := proto.Unmarshal(appendPuts(nil, 98, 4, v), &txn); err != nil || len(txn.Success) != 4 {
