@@ -39,11 +39,13 @@ type Calls struct {
 	Text   string       `json:"text"`
 	// Restarted says that a member has restarted in that minute, so that its earlier calls are missing.
 	Restarted bool `json:"restarted,omitempty"`
+	// Partial says that a member has not reported its calls, so that errors can be missing from Record.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Notable reports whether Text has more to say than that all calls were served. c may be nil.
 func (c *Calls) Notable() bool {
-	return c != nil && (c.Record.Troubled() || len(c.Record.Reasons) > 0 || c.Restarted)
+	return c != nil && (c.Record.Troubled() || len(c.Record.Reasons) > 0 || c.Restarted || c.Partial)
 }
 
 // Reach says how a member's figures came.

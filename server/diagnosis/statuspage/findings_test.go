@@ -10,6 +10,7 @@ import (
 	"sluice/server/diagnosis/advice"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
+	"sluice/tracing"
 )
 
 func TestGrowthIsForecastWithoutAnOpenPage(t *testing.T) {
@@ -49,5 +50,25 @@ func TestDisconnectedMemberIsNotTakenForEtcd(t *testing.T) {
 	if etcd, down := c.Members[1], c.Members[2]; etcd.Reach != Foreign || down.Reach != Silent ||
 		down.Why != "connection refused" || len(c.Findings) != 1 {
 		t.Errorf("%+v", c)
+	}
+}
+
+// The reachable members have seen no error, but the clients of the missing one may have had nothing else.
+func TestCallsThatAreNotCountedAreMentioned(t *testing.T) {
+	for name, members := range map[string][]Known{
+		"":     {{ID: 1, Name: "m1"}},
+		"down": {{ID: 1, Name: "m1"}, {ID: 2, Name: "down", Failure: "connection refused"}},
+		"etcd": {{ID: 1, Name: "m1"}, {ID: 2, Name: "etcd", Version: "etcd-3.7.3"}},
+	} {
+		p := fake(func(c *Config) {
+			c.Tracer = tracing.NewTracer(tracing.Config{})
+			c.Members = func() []Known { return members }
+			c.Ask = func(context.Context, uint64) ([]byte, error) { return nil, ErrForeign }
+		})
+		calls := p.Cluster(t.Context()).Calls
+		mentioned := calls.Notable() && strings.Contains(calls.Text, "Calls to "+name+" are not counted.")
+		if mentioned != (name != "") || name == "" && calls.Notable() {
+			t.Errorf("without the member %q: %+v", name, calls)
+		}
 	}
 }

@@ -292,6 +292,7 @@ func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Rep
 		c.Calls = new(Calls)
 		c.Calls.Record, c.Calls.Text = advice.Experience(members)
 		c.Calls.Restarted = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Restarted > 0 })
+		c.Calls.Partial = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Calls == nil })
 	}
 	c.Findings, c.Summary = c.Assess()
 	c.Advice = new(p.pageAdvice(r))
