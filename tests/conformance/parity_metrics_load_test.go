@@ -61,8 +61,8 @@ func drain[T any](stream interface{ Recv() (T, error) }, err error) error {
 // requests sends the same requests whatever the timing: none is retried.
 func (c *meteredCluster) requests() {
 	c.keyLoad()
+	c.authLoad() // before any watch is open: Sluice ends those without a user once it sees that authentication is on
 	c.watchLoad()
-	c.authLoad()
 	c.maintenanceLoad()
 	c.memberLoad()
 }
