@@ -126,7 +126,7 @@ type output struct {
 	acked        []acked
 	confirmed    tracing.Stamp // heartbeats of read rounds that are answered; without its times
 	losses       int           // elections that no transfer had asked for
-	forgot       uint64        // term whose leader was forgotten because its process has died, 0 for none
+	forgot       uint64        // term whose leader was forgotten because it has died or resigned, 0 for none
 	dropped      int           // MsgApps
 	late         int64         // by how many nanoseconds a leader's heartbeat was late, 0 for not
 	first, last  uint64        // indexes appended

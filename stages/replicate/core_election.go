@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// This file only decides when raft campaigns. It drops no message, so safety and liveness remain raft's.
+// This file only decides when raft campaigns. It drops no response, so safety and liveness remain raft's.
 
 const (
 	// backoffDoublings limits the backoff to 16 election timeouts.
@@ -31,6 +31,8 @@ type poll struct {
 	term   uint64    // of the forgotten leader; 0 if there is no poll
 	grants []uint64  // starts with this member; empty until its turn
 	rival  candidacy // the best one that has asked this member
+
+	resigned bool // the leader is alive, and has asked to be replaced
 }
 
 // candidacy describes a member that asks for pre-votes.
@@ -54,6 +56,28 @@ func (c *core) gone(id uint64) {
 	c.forgetAfter = c.set.ElectionTicks
 	c.out.forgot = c.standing.Term
 	c.forget()
+}
+
+// replace treats the leader of term as dead, at its own request. Its appends and heartbeats are ignored for an election
+// timeout, so the followers' logs stop growing and the poll can find the best one.
+func (c *core) replace(term uint64) {
+	st := c.node.BasicStatus()
+	if st.GetTerm() != term || st.Lead == raft.None || c.forgetAfter > 0 {
+		return
+	}
+	c.losses.transferTerm = term + 1
+	if st.RaftState == raft.StateLeader {
+		return
+	}
+	c.forgetAfter, c.out.forgot = c.set.ElectionTicks, term
+	c.forget()
+	c.poll.resigned = true
+}
+
+// fromResigned reports whether m would make this member follow a leader again that it is replacing.
+func (c *core) fromResigned(m *raftpb.Message) bool {
+	return c.poll.resigned && c.forgetAfter > 0 && m.GetTerm() == c.poll.term &&
+		(m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgHeartbeat) && c.polling()
 }
 
 // forget makes a follower forget its leader, so that it can vote at once, and opens a poll.

@@ -55,8 +55,8 @@
 // After CatchUpEntries, a member with an empty log always gets a snapshot. After a restart, the past begins at the
 // newest local snapshot: an upgrade, a repair or a forced start may have changed the database without an entry.
 //
-// A follower forgets a leader whose process has died, at most once per election timeout. Only Raft's election timeouts
-// are random.
+// A follower forgets a leader whose process has died or that has resigned, at most once per election timeout. It ignores
+// the appends and heartbeats of one that has resigned for that long. Only Raft's election timeouts are random.
 //
 // # Applying before the local sync
 //

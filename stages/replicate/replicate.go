@@ -26,6 +26,7 @@ type intake struct {
 	withdrawn  uint64
 	forget     bool
 	campaign   uint64 // term
+	resigned   uint64 // term
 	advance    int
 	room       *Room
 	unsynced   *int64 // a new UnsyncedBytesMax
@@ -177,6 +178,12 @@ func (s *Stage) Observe(ctx context.Context) (<-chan struct{}, error) {
 // Forget makes this follower forget its leader, whose connections all broke.
 func (s *Stage) Forget(ctx context.Context) error {
 	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{forget: true})
+}
+
+// Replace makes this follower treat the leader of term as dead for an election timeout, unless that term is over. The
+// election does not count as the loss of a leader.
+func (s *Stage) Replace(ctx context.Context, term uint64) error {
+	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{resigned: term})
 }
 
 // Campaign makes this member seek election if the leader of term was forgotten, that term has not ended, and no better
@@ -390,6 +397,8 @@ func (s *Stage) turnIntake() (n int, closed bool) {
 			s.core.withdrawn(in.withdrawn)
 		case in.forget:
 			s.core.forget()
+		case in.resigned != 0:
+			s.core.replace(in.resigned)
 		case in.campaign != 0:
 			s.core.succeed(in.campaign)
 		case in.room != nil:

@@ -87,7 +87,22 @@ func (s *simulation) newestLeader() *process {
 
 // loseLeaders strikes one leader after the other, while clients write through every member. The logs are short, so
 // that a member often learns the outcome of its proposals only in a snapshot.
-func (s *simulation) loseLeaders() (err error) {
+func (s *simulation) loseLeaders() error {
+	return s.strikeLeaders(func(leader, other *process) {
+		pick(s.rng, leader.pause, leader.isolate, leader.crash, leader.transfer, leader.transfer,
+			func() { leader.stallUnderLoad() }, func() { other.deafen(); leader.transfer() })()
+	})
+}
+
+// resignLeaders is like loseLeaders for leaders that ask to be replaced, also while another member has a fault.
+func (s *simulation) resignLeaders() error {
+	return s.strikeLeaders(func(leader, other *process) {
+		leader.resign()
+		pick(s.rng, func() {}, func() {}, other.pause, other.isolate, other.crash, other.deafen)()
+	})
+}
+
+func (s *simulation) strikeLeaders(strike func(leader, other *process)) (err error) {
 	defer s.finish(&err)
 	s.draw()
 	s.addFounders(pick(s.rng, 3, 3, 5))
@@ -100,8 +115,7 @@ func (s *simulation) loseLeaders() (err error) {
 	s.repeat(heartbeat/2, func(*process) { pick(s.rng, s.running()...).write(1) })
 	s.repeat(3*election, func(other *process) {
 		if leader := s.newestLeader(); leader != nil {
-			pick(s.rng, leader.pause, leader.isolate, leader.crash, leader.transfer, leader.transfer,
-				func() { leader.stallUnderLoad() }, func() { other.deafen(); leader.transfer() })()
+			strike(leader, other)
 		}
 	})
 	s.runFor(s.healAt)
@@ -109,13 +123,36 @@ func (s *simulation) loseLeaders() (err error) {
 	return nil
 }
 
+// resign does what the leadership workers do when this leader's link is overloaded.
+func (p *process) resign() {
+	s, term := p.sim, p.stepped.Raft().Standing().Term
+	for _, other := range s.running() {
+		s.after(s.upTo(heartbeat/10), func() {
+			other.do(func() error { return other.stepped.Raft().Replace(s.ctx, term) })
+		})
+		for range 4 {
+			s.after(heartbeat/10+s.upTo(heartbeat), func() {
+				other.do(func() error { return other.stepped.Raft().Campaign(s.ctx, term) })
+			})
+		}
+	}
+}
+
 // deafen cuts the links to this member, but not those from it.
 func (p *process) deafen() { p.sim.cut(func(_, to *member) bool { return to == p.member }) }
 
 func TestNoRequestTakesEffectTwiceWhenLeadersAreLost(t *testing.T) {
+	checkRepeats(t, (*simulation).loseLeaders)
+}
+
+func TestNoRequestTakesEffectTwiceWhenLeadersResign(t *testing.T) {
+	checkRepeats(t, (*simulation).resignLeaders)
+}
+
+func checkRepeats(t *testing.T, scenario func(*simulation) error) {
 	r := newRunner(t)
 	for seed := *firstSeed; seed < *firstSeed+max(*seeds/4, 3); seed++ {
-		if _, err := r.runWith(seed, (*simulation).loseLeaders); err != nil {
+		if _, err := r.runWith(seed, scenario); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -167,6 +204,7 @@ func TestWritesThroughOtherMembersSurviveTheLeadersLoss(t *testing.T) {
 	}{
 		{"killed", func(p *process) { p.sim.refusing = true; p.crash() }},
 		{"hands over", (*process).transfer},
+		{"resigns", (*process).resign},
 		{"vanishes", func(p *process) { cut(p, func(from, to *member) bool { return from == p.member || to == p.member }) }},
 		{"hears no peer", func(p *process) { cut(p, func(_, to *member) bool { return to == p.member }) }},
 		{"pauses", func(p *process) {

@@ -16,6 +16,10 @@
 //     the mean delays and the CPU time and bandwidth that it could use. Surveys that move nothing become rarer.
 //  3. If two surveys in a row show a much faster voter with room for the load, the leader transfers to it.
 //
+// A transfer waits until the successor has the whole log, which never happens if the leader's link cannot carry it. So a
+// leader whose entries need half an election timeout to commit resigns instead: the followers ignore it, and elect one
+// of themselves as after its death. If its delay is also 100 ms or more, it does so after one survey.
+//
 // slow_core.go has those decisions, without clock or network. Reports also carry the age of the latest handover, so that
 // all members back off together.
 //

@@ -33,6 +33,7 @@ type Raft interface {
 	ProposeAs(ctx context.Context, term uint64, entries []*raftpb.Entry) error
 	TransferIn(ctx context.Context, term, to uint64) error
 	TransferTimeout() time.Duration
+	Replace(ctx context.Context, term uint64) error
 	Campaign(ctx context.Context, term uint64) error
 	Advance(ctx context.Context, ticks int) error
 }
@@ -83,6 +84,7 @@ type Controller struct {
 	cfg        Config
 	leaderLost worker.Signal
 	committed  atomic.Uint64 // the commit index a heartbeat ago; written by RunStepDown while this member leads
+	backlog    atomic.Int64  // the time.Duration that a new entry needs to commit; likewise
 	removed    atomic.Bool   // written by RunRemoval
 
 	chosenIn   atomic.Uint64                // the term for which an operator chose this member, until RunHandover takes it

@@ -21,6 +21,7 @@ const (
 	callMeasure = "measure" // the leader asks a follower for a report
 	callPing    = "ping"
 	callChosen  = "chosen" // an operator has chosen the leader of the term in the request
+	callResign  = "resign" // the leader asks to be replaced
 )
 
 const (
@@ -39,7 +40,7 @@ var errMeasuring = errors.New("a measurement is already running")
 // Calls returns the peer calls that the Controller serves.
 func (c *Controller) Calls() map[string]func(request []byte) ([]byte, error) {
 	return map[string]func([]byte) ([]byte, error){
-		callMeasure: c.serveMeasure, callChosen: c.serveChosen,
+		callMeasure: c.serveMeasure, callChosen: c.serveChosen, callResign: c.serveResign,
 		callPing: func([]byte) ([]byte, error) { return nil, nil },
 	}
 }

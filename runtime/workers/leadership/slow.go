@@ -3,6 +3,7 @@ package leadership
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -125,6 +126,9 @@ func (c *Controller) survey(ctx context.Context) survey {
 		leader: c.env.ID, voters: []uint64{c.env.ID}, fit: c.fitSuccessors(), reports: map[uint64]report{},
 		load: c.cfg.Usage().loadSince(before, time.Since(began)), handover: c.latestHandover(),
 	}
+	if backlog := time.Duration(c.backlog.Load()); backlog >= c.env.Election/2 {
+		s.backlog = backlog
+	}
 	for i, v := range others {
 		s.voters = append(s.voters, v.ID)
 		if reports[i] != nil {
@@ -155,12 +159,17 @@ func (c *Controller) fitSuccessors() (ids []uint64) {
 }
 
 func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
-	log := c.env.Log.With(
-		zap.String("local-member-id", text.Hex(c.env.ID)), zap.String("transferee-member-id", text.Hex(m.to)))
-	log.Warn("transferring leadership because this member is slow",
-		zap.Duration("quorum-delay", m.ours), zap.Duration("transferee-quorum-delay", m.theirs))
-	// A slow member may learn late that its transfer has succeeded.
-	err := c.transfer(ctx, term, m.to)
+	const message = "transferring leadership because this member is slow"
+	log := c.env.Log.With(zap.String("local-member-id", text.Hex(c.env.ID)), zap.Duration("quorum-delay", m.ours))
+	var err error
+	if m.backlog > 0 {
+		log.Warn(message, zap.Duration("commit-delay", m.backlog))
+		m.to, err = c.resign(ctx, term)
+	} else {
+		log = log.With(zap.String("transferee-member-id", text.Hex(m.to)))
+		log.Warn(message, zap.Duration("transferee-quorum-delay", m.theirs))
+		err = c.transfer(ctx, term, m.to) // a slow member may learn late that its transfer has succeeded
+	}
 	now := time.Now()
 	c.handedOver.Store(&pastHandover{at: now, pause: m.pause}) // a failed attempt has also held up writes
 	if err != nil {
@@ -171,10 +180,13 @@ func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	}
 	c.countStepDown("slow")
 	successor, _ := c.cfg.Network.Members().Get(m.to)
+	detail := fmt.Sprintf("%s only %v", successor.Name, m.theirs.Round(100*time.Microsecond))
+	if m.backlog > 0 {
+		detail = fmt.Sprintf("%v to commit a write", m.backlog.Round(100*time.Millisecond))
+	}
 	notice := finding.Notice.At(finding.Info,
-		"At %s, {member} handed leadership to %s, because it needed %v to hear from a quorum, and %s only %v.",
-		now.UTC().Format(time.RFC3339), successor.Name, m.ours.Round(time.Millisecond),
-		successor.Name, m.theirs.Round(100*time.Microsecond))
+		"At %s, {member} handed leadership to %s, because it needed %v to hear from a quorum, and %s.",
+		now.UTC().Format(time.RFC3339), successor.Name, m.ours.Round(time.Millisecond), detail)
 	notice.Runbook = finding.Runbooks + "a-slow-leader-has-handed-over"
 	c.env.Conditions.Probe("handover", func() []finding.Condition {
 		return finding.If(time.Since(now) < noticeFor, notice)

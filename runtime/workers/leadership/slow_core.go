@@ -13,6 +13,8 @@ const (
 	savingMin = 10 * time.Millisecond
 	// headroom is how many times the leader's CPU time and traffic a successor must have room for.
 	headroom = 2
+	// congestedDelay is the quorum delay from which a backlog is put down to the leader's link, and not to slow disks.
+	congestedDelay = 10 * savingMin
 	// worseBy is the growth of a delay that counts as a change.
 	worseBy = 2
 
@@ -53,7 +55,15 @@ type survey struct {
 	reports  map[uint64]report
 	load     resources
 	handover handover // the leader's own latest
+	// backlog is how long entries need to commit, if that is too long for a transfer. Otherwise it is 0.
+	backlog time.Duration
 }
+
+// congested reports whether the leader's link cannot carry its log. Calls then time out within seconds.
+func (s survey) congested() bool { return s.backlog > 0 && s.quorumDelay(s.leader) >= congestedDelay }
+
+// ownDelay returns what the leader's own clients wait now.
+func (s survey) ownDelay() time.Duration { return max(s.quorumDelay(s.leader), s.backlog) }
 
 // delay returns the round trip between two voters: the longer one if both have measured it.
 func (s survey) delay(a, b uint64, unknown time.Duration) time.Duration {
@@ -123,6 +133,7 @@ type move struct {
 	to           uint64
 	ours, theirs time.Duration // the quorum delays
 	pause        time.Duration
+	backlog      time.Duration // the survey's; unless it is 0, the leader resigns, and the followers choose its successor
 }
 
 // slowCore decides when the leader of one term surveys the voters, and whether it hands over. Times count from any
@@ -157,10 +168,14 @@ func (c *slowCore) wantsSurvey(now, hint time.Duration) bool {
 	return true
 }
 
-// step takes a survey, and returns true if it is the second in a row to call for a move.
+// step takes a survey, and returns true if it is the second in a row to call for a move. One is enough on a congested
+// link, whose backlog shows that the delay lasts.
 func (c *slowCore) step(now time.Duration, s survey) (move, bool) {
 	previous, ours := c.previous, s.quorumDelay(s.leader)
 	c.previous = nil
+	if s.congested() {
+		previous = &s
+	}
 	if c.chosen && c.accepted == 0 && ours < unreachable {
 		c.accepted = ours
 	}
@@ -176,12 +191,12 @@ func (c *slowCore) step(now time.Duration, s survey) (move, bool) {
 		return move{}, false
 	}
 	to, ok := successorAfter(*previous, s)
-	return move{to: to, ours: ours, theirs: s.quorumDelay(to), pause: pause}, ok
+	return move{to: to, ours: ours, theirs: s.quorumDelay(to), pause: pause, backlog: s.backlog}, ok
 }
 
 // successorAfter returns the voter that was faster in both surveys, and that costs the leader's own clients least.
 func successorAfter(first, second survey) (id uint64, ok bool) {
-	ours := first.quorumDelay(first.leader) + second.quorumDelay(second.leader)
+	ours := first.ownDelay() + second.ownDelay()
 	least := ours + ours/slowerBy + 1
 	for _, candidate := range second.fit {
 		cost := first.forwardedDelay(candidate) + second.forwardedDelay(candidate)

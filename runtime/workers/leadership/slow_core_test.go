@@ -126,6 +126,44 @@ func TestOneSlowSurveyMovesNothing(t *testing.T) {
 	}
 }
 
+func TestLeaderWithABacklogResigns(t *testing.T) {
+	narrow := func(r *report) { r.Capacity.BytesPerSecond = 300_000 }
+	for name, c := range map[string]struct {
+		survey  survey
+		surveys int // until it resigns; 0 for never
+	}{
+		"congested link":              {surveyOf(250*ms, ms, ms, ms, ms), 1},
+		"the fit voter has most loss": {surveyOf(250*ms, ms, ms).with(func(r *report) { r.Delays[1] *= 2 }, 2).withFit(2), 1},
+		"slow disks, a little away":   {surveyOf(30*ms, ms, ms), 2},
+		"slow disks":                  {surveyOf(ms, ms, ms), 0},
+		"all links are congested":     {surveyOf(250*ms, 250*ms, 250*ms), 0},
+		"all links are as narrow":     {surveyOf(250*ms, ms, ms).with(narrow, 2, 3), 0},
+		"the others run etcd":         {surveyOf(250*ms, ms, ms).withEtcd(2, 3), 0},
+	} {
+		c.survey.backlog = time.Second
+		m, _, surveys := play(new(slowCore), time.Hour, func(time.Duration) survey { return c.survey })
+		if resigns := m.to != 0 && m.backlog > 0; resigns != (c.surveys > 0) || resigns && surveys != c.surveys {
+			t.Errorf("%s: %+v after %d surveys, want a resignation after %d", name, m, surveys, c.surveys)
+		}
+	}
+}
+
+func TestCommitTimerFollowsTheBacklog(t *testing.T) {
+	var timer commitTimer
+	for i, step := range []struct {
+		commit, last uint64
+		want         time.Duration
+	}{
+		{5, 5, 0}, {5, 6, 0}, {6, 7, 100 * ms}, // healthy
+		{6, 20, 100 * ms}, {6, 30, 200 * ms}, {7, 40, 300 * ms}, {30, 50, 300 * ms}, // a backlog grows
+		{40, 60, 200 * ms}, {60, 61, 100 * ms}, {61, 61, 0}, // and ends
+	} {
+		if got := timer.observe(time.Time{}.Add(time.Duration(i)*100*ms), step.commit, step.last); got != step.want {
+			t.Errorf("step %d: got %v, want %v", i, got, step.want)
+		}
+	}
+}
+
 func TestSurveysAreRareUntilTheDelayGrows(t *testing.T) {
 	for distance, surveysMax := range map[time.Duration]int{ms: 0, 20 * ms: 38} {
 		m, at, surveys := play(new(slowCore), 2*time.Hour, func(now time.Duration) survey {

@@ -37,6 +37,7 @@ var (
 // stepDown is the state of RunStepDown.
 type stepDown struct {
 	*Controller
+	timer    commitTimer
 	commit   uint64 // at the last check
 	trial    trial
 	probes   backoff
@@ -67,12 +68,14 @@ func (c *Controller) RunStepDown(ctx context.Context) error {
 func (s *stepDown) check(ctx context.Context) {
 	term := s.cfg.Raft.LeaderTerm()
 	if term == 0 {
-		s.warnAt = time.Time{}
+		s.warnAt, s.timer = time.Time{}, commitTimer{}
 		return
 	}
 	status := s.cfg.Raft.Status()
 	s.committed.Store(s.commit)
 	s.commit = status.GetCommit()
+	_, last := s.cfg.Raft.Log()
+	s.backlog.Store(int64(s.timer.observe(time.Now(), s.commit, last)))
 	switch s.condition(s.env.ID) {
 	case fenced:
 		if !s.attempt(ctx, term, becauseFenced, 0) {

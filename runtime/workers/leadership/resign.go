@@ -1,0 +1,94 @@
+package leadership
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"sluice/runtime/peercall"
+	"sluice/runtime/workers/worker"
+	"sluice/stages/apply/members"
+)
+
+// commitTimer follows one entry at a time from its append to its commit.
+type commitTimer struct {
+	index    uint64 // of that entry; 0 for none
+	appended time.Time
+	previous time.Duration // what the entry before it took
+}
+
+// observe takes the leader's indexes at each heartbeat, and returns how long entries currently need to commit.
+func (t *commitTimer) observe(now time.Time, commit, last uint64) time.Duration {
+	switch {
+	case commit >= last:
+		*t = commitTimer{}
+		return 0
+	case t.index == 0:
+		t.index, t.appended = last, now
+	case commit >= t.index:
+		*t = commitTimer{index: last, appended: now, previous: now.Sub(t.appended)}
+	}
+	return max(t.previous, now.Sub(t.appended))
+}
+
+// resignation is the request of callResign. Its JSON keys are a peer protocol.
+type resignation struct {
+	Term uint64 `json:"term"`
+	// Relay makes the receiver pass it on. The leader's own calls can arrive seconds apart on an overloaded link, and
+	// the followers must start their election together.
+	Relay bool `json:"relay,omitempty"`
+}
+
+// resign asks the followers to replace this leader as they would a dead one, and returns its successor. Unlike a
+// transfer, that does not wait until a follower has the whole log. Entries that the successor lacks were not committed,
+// and the members that proposed them repeat them.
+func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.env.RequestTimeout)
+	sent := make(chan struct{})
+	defer func() {
+		cancel()
+		<-sent
+	}()
+	go func() {
+		defer close(sent)
+		c.sendResignation(ctx, resignation{Term: term, Relay: true}, c.env.RequestTimeout)
+	}()
+	for {
+		changed := c.cfg.Raft.Changed()
+		if leader := c.leader(); leader != 0 && leader != c.env.ID {
+			return leader, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+}
+
+// sendResignation calls the other voters. Failures do not matter while a quorum gets the request.
+func (c *Controller) sendResignation(ctx context.Context, r resignation, timeout time.Duration) {
+	request, _ := json.Marshal(r) // a number and a bool
+	peercall.FanOut(ctx, c.otherVoters(), timeout, func(ctx context.Context, v members.Member) error {
+		if !c.cfg.Network.RunsSluice(v.ID) {
+			return nil
+		}
+		_, err := c.cfg.Network.Call(ctx, v.ID, callResign, request)
+		return err
+	})
+}
+
+func (c *Controller) serveResign(request []byte) ([]byte, error) {
+	var r resignation
+	err := json.Unmarshal(request, &r)
+	if err != nil || r.Term != c.cfg.Raft.Standing().Term {
+		return nil, err
+	}
+	ctx, cancel := worker.UntilStop(context.Background(), c.env) // a peer call has no context
+	defer cancel()
+	err = c.cfg.Raft.Replace(ctx, r.Term)
+	if r.Relay {
+		c.sendResignation(ctx, resignation{Term: r.Term}, c.env.Election)
+	}
+	return nil, err
+}
