@@ -11,7 +11,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
-	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -47,7 +46,7 @@ func TestKubeAPIServerAcceptsManifest(t *testing.T) {
 
 func startAPIServer(t *testing.T, dir string, flags ...string) *process.APIServer {
 	t.Helper()
-	program, err := programs.KubeAPIServer()
+	program, err := need.KubeAPIServer()
 	if err != nil {
 		need.SkipMissing(t, err)
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/bench/programs"
+	"sluice/tests/testkit/need"
 )
 
 // controlPlane is a real API server, controller-manager and scheduler. Each scenario has its own namespace and nodes.
@@ -25,7 +25,7 @@ func startControlPlane(t *testing.T) controlPlane {
 	dir := t.TempDir()
 	api := startAPIServer(t, dir,
 		"--enable-admission-plugins=PodNodeSelector", "--disable-admission-plugins=TaintNodesByCondition")
-	apiServer, err := programs.KubeAPIServer()
+	apiServer, err := need.KubeAPIServer()
 	must(t, err)
 	start := func(name, variable string, flags ...string) {
 		program := cmp.Or(os.Getenv(variable), filepath.Join(filepath.Dir(apiServer), name))

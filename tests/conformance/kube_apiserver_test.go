@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/bench/programs"
 	"sluice/server/cli/tune"
+	"sluice/tests/testkit/need"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -39,7 +39,7 @@ type kubeRun struct {
 // kill -9 of the store and of the server, compaction. Each step builds on those before it.
 func TestKubeAPIServer(t *testing.T) {
 	t.Parallel()
-	program, err := programs.KubeAPIServer()
+	program, err := need.KubeAPIServer()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -84,7 +84,7 @@ func H2spec(t testing.TB) string {
 // SLUICE_KUBE_APISERVER name programs to use instead.
 func Kubeadm(t testing.TB) (kubeadm, apiServer string) {
 	t.Helper()
-	return program(t, "kubeadm", buildKubeadm), program(t, "kube-apiserver", programs.KubeAPIServer)
+	return program(t, "kubeadm", buildKubeadm), program(t, "kube-apiserver", KubeAPIServer)
 }
 
 func release(t testing.TB, r releases.Release) string {

@@ -29,7 +29,7 @@ var errNotInstalled = errors.New("it is not installed")
 var offline = regexp.MustCompile(`dial tcp|proxyconnect|module lookup disabled|TLS handshake timeout`)
 
 var buildKubeadm = sync.OnceValues(programs.Foreign{
-	Env: "SLUICE_KUBEADM", Name: "kubeadm", Folder: "sluice-kube", Version: programs.KubeVersion,
+	Env: "SLUICE_KUBEADM", Name: "kubeadm", Folder: "sluice-kube", Version: kubeVersion,
 	Module: "kube", Package: "k8s.io/kubernetes/cmd/kubeadm", Unoptimized: true,
-	LDFlags: "-s -w -X k8s.io/component-base/version.gitVersion=v" + programs.KubeVersion,
+	LDFlags: "-s -w -X k8s.io/component-base/version.gitVersion=v" + kubeVersion,
 }.Path)

@@ -1,14 +1,18 @@
-package programs
+package need
 
-import "sync"
+import (
+	"sync"
 
-// KubeVersion is the version that the programs of Kubernetes report.
-const KubeVersion = "1.37.2"
+	"sluice/bench/programs"
+)
 
-var kube = sync.OnceValues(Foreign{
-	Env: "SLUICE_KUBE_APISERVER", Name: "kube-apiserver", Folder: "sluice-kube", Version: KubeVersion,
+// kubeVersion is the version that the programs of Kubernetes report.
+const kubeVersion = "1.37.2"
+
+var kube = sync.OnceValues(programs.Foreign{
+	Env: "SLUICE_KUBE_APISERVER", Name: "kube-apiserver", Folder: "sluice-kube", Version: kubeVersion,
 	Module: "kube", Package: "k8s.io/kubernetes/cmd/kube-apiserver",
-	LDFlags: "-s -w -X k8s.io/component-base/version.gitVersion=v" + KubeVersion,
+	LDFlags: "-s -w -X k8s.io/component-base/version.gitVersion=v" + kubeVersion,
 }.Path)
 
 // KubeAPIServer returns the program kube-apiserver, building it from the module in tests/tools/kube into the user's
