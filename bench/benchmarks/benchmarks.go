@@ -32,7 +32,7 @@ var commands = []host.Command{
 	{Name: "compare controlplane", Summary: "check the apiserver workload against Kubernetes", Run: controlplane.Run},
 	{Name: "compare faults", Summary: "measure what each fault costs", Run: faults.Run},
 	{Name: "compare fleet", Summary: "run the load of a Kubernetes cluster", Run: fleet.Run},
-	{Name: "compare idle", Summary: "measure three idle members", Run: idle.Run},
+	{Name: "compare idle", Summary: "measure idle members", Run: idle.Run},
 	{Name: "compare latency", Summary: "measure put latency at fixed rates", Run: latency.Run},
 	{Name: "compare lifecycle", Summary: "found a cluster, and restart and replace a member", Run: lifecycle.Run},
 	{Name: "compare lists", Summary: "measure consistent lists through kube-apiserver", Run: controlplane.Lists},

@@ -1,4 +1,4 @@
-// Package idle measures the CPU time, context switches and memory of three members without any request.
+// Package idle measures the CPU time, context switches and memory of members without any request.
 package idle
 
 import (
@@ -14,8 +14,8 @@ import (
 	"sluice/internal/sleep"
 )
 
-const about = `Measures what three members cost without any request, on Sluice and on etcd 3.7.4. The figures are ` +
-	`sums over the members. Needs Linux.`
+const about = `Measures what members cost without any request, on Sluice and on etcd 3.7.4. The figures are ` +
+	`sums over the members. A run of over two minutes includes Go's periodic garbage collection. Needs Linux.`
 
 // idleSettleTime lets the members finish their start-up work.
 const idleSettleTime = 4 * time.Second
@@ -24,30 +24,41 @@ const idleSettleTime = 4 * time.Second
 func Run(ctx context.Context, h host.Host, args []string) error {
 	c, f := compare.New(h, "idle", about)
 	duration := f.Duration("duration", 10*time.Second, "length of a run")
+	members := f.Int("members", 3, "`number` of members")
+	connections := f.Int("connections", 0, "`number` of clients that read a key just before the run, and stay connected")
 	if err := c.Parse(f, args); err != nil {
 		return err
 	}
-	if *duration < time.Second {
-		return flags.Invalid(errors.New("--duration must be at least 1s"))
+	if *duration < time.Second || *members < 1 || *members > 7 || *connections < 0 || *connections > 10_000 {
+		return flags.Invalid(errors.New("--duration must be at least 1s, --members 1 to 7, and --connections 0 to 10000"))
 	}
-	return c.Each(ctx, "Three idle members", func(server launch.Server) (_ compare.Run, err error) {
-		cluster, err := launch.Start(ctx, c.Config(server, 3), nil)
+	return c.Each(ctx, "Idle members", func(server launch.Server) (_ compare.Run, err error) {
+		cluster, err := launch.Start(ctx, c.Config(server, *members), nil)
 		if err != nil {
 			return compare.Run{}, err
 		}
 		defer func() { err = errors.Join(err, cluster.Stop()) }()
-		figures, err := measureIdle(ctx, cluster.Members, *duration)
+		figures, err := measureIdle(ctx, cluster, *connections, *duration)
 		return compare.Run{Figures: figures}, err
 	})
 }
 
-func measureIdle(ctx context.Context, members []*process.Daemon, duration time.Duration) ([]compare.Figure, error) {
+func measureIdle(ctx context.Context, c *launch.Cluster, clients int, duration time.Duration) ([]compare.Figure, error) {
 	if err := sleep.OrError(ctx, idleSettleTime); err != nil {
 		return nil, err
 	}
-	before, errBefore := readIdleCost(members)
+	for i := range clients {
+		client, err := c.Client(c.Members[i%len(c.Members)])
+		if err == nil {
+			_, err = client.Get(ctx, "key")
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	before, errBefore := readIdleCost(c.Members)
 	err := sleep.OrError(ctx, duration)
-	after, errAfter := readIdleCost(members)
+	after, errAfter := readIdleCost(c.Members)
 	return []compare.Figure{
 		{Name: "CPU, ms per second", Value: 1000 * (after.cpu - before.cpu).Seconds() / duration.Seconds()},
 		{Name: "context switches per second", Value: float64(after.switches-before.switches) / duration.Seconds()},
