@@ -37,8 +37,8 @@
 //
 // The clients' own counts are the reference for errors of any kind, also in a trial that is not scored. If a tenth of
 // their attempts end in one, the status must give at least half of their number. It may instead say that it cannot
-// count the calls to one of their members, which is unreachable, runs etcd or has restarted. A single miss fails the
-// run.
+// count the calls to one of their members, which is unreachable, runs etcd, was paused or has restarted. A single miss
+// fails the run.
 //
 // All faults are simulated on one machine. The data is in memory, and a slow disk is a delay of every sync. The
 // background job is a real defragmentation, on a simulated volume with a limited bandwidth. A trial is discarded,

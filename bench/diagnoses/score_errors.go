@@ -11,7 +11,7 @@ import (
 
 var (
 	errorCounts = regexp.MustCompile(`(\d+) (?:(?:was|were) (?:refused|rejected)|failed) \(`)
-	uncounted   = regexp.MustCompile(`Calls to [^.]* are not counted|m\d started \d+ s ago`)
+	uncounted   = regexp.MustCompile(`Calls to [^.]* are not counted|m\d started \d+ s ago|uncounted, while m\d was paused`)
 )
 
 // hasManyErrors reports whether a tenth of the attempts have ended in an error.

@@ -12,6 +12,9 @@ func TestStatusMustGiveMostErrorsOnceTheyAreATenthOfTheAttempts(t *testing.T) {
 		"OK: 20 were refused (1 s ago); 1 was rejected (1 s ago); 29 failed (1 s ago).":          false,
 		"OK: m3 started 3 s ago; calls to a member before its start are not counted.":            true,
 		"PROBLEM: m2 is not connected. Calls to m3 are not counted.":                             true,
+		"OK: some may have waited while m2 was paused (up to 4 s).":                              true,
+		"OK: some may have waited, or timed out uncounted, while m3 was paused (up to 4 s).":     true,
+		"OK: some may have waited, or timed out uncounted, while m2 was paused (up to 4 s).":     false,
 		"PROBLEM: Calls to m2 and m3 are not counted.":                                           false,
 		"OK: m2 started 3 s ago; calls to a member before its start are not counted.":            false,
 	} {

@@ -26,7 +26,9 @@ func (r Record) String() string {
 	rejected := r.Total(Rejected)
 	add(rejected, "%s rejected (%s", were(rejected.Count), commonest(rejected))
 	add(failed, "%.0f failed (mostly %s, ", failed.Count, failed.Name)
-	add(paused, "some may have waited while %s was paused (up to %s, ", paused.Where, Duration(paused.Longest()))
+	// A member that resumes serves the calls in its sockets before it learns that their clients have given up.
+	add(paused, "some may have waited, or timed out uncounted, while %s was paused (up to %s, ",
+		paused.Where, Duration(paused.Longest()))
 	if parts == nil {
 		parts = []string{"none failed or took over " + Duration(r.SlowAbove) + " in the server"}
 	}
