@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"sluice/stages/apply/backend"
+	"sluice/stages/apply/mvcc"
 )
 
 // work is what the workers send to apply. Exactly one field is set.
@@ -53,6 +54,9 @@ func (s *Stage) takeWork(ctx context.Context) error {
 
 // Snapshot returns an image of the database: everything applied before the call is in it. The backend asks apply
 // for a seal at an entry boundary; see backend.SnapshotStream for the index that came of it. Any goroutine.
+//
+// The image is for another member, which decodes every record when it installs it. So the records are only compared
+// with their stored sum here. If that fails, the checks of Download find the cause.
 func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
 	verify, err := s.snapshotVerifier()
 	if err != nil {
@@ -62,7 +66,14 @@ func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := verify(ctx, stream.Reader()); err != nil {
+	r := stream.Reader()
+	intact, err := mvcc.MatchesSum(ctx, r)
+	if err == nil && intact {
+		err = verifyTables(r)
+	} else if err == nil {
+		err = verify(ctx, r)
+	}
+	if err != nil {
 		_ = stream.Close() // it cannot fail
 		return nil, err
 	}

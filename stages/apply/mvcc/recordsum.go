@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"context"
+	"runtime/debug"
 
 	"sluice/internal/changed"
 	"sluice/stages/apply/backend"
@@ -37,6 +38,22 @@ func VerifyWithSum(ctx context.Context, r backend.Reader) (differs bool, err err
 	}
 	stored := backend.StoredRecordSum(r)
 	return stored.Valid && stored.Value != sum, nil
+}
+
+// MatchesSum reports whether r has a stored sum, and records that add up to it. They are then the records that a Store
+// has checked in Load or has written itself. It decodes nothing, and so costs a fraction of Verify.
+func MatchesSum(ctx context.Context, r backend.Reader) (matches bool, err error) {
+	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
+	stored := backend.StoredRecordSum(r)
+	if !stored.Valid {
+		return false, nil
+	}
+	var sum uint32
+	backend.ScanRecords(r, "checking the database's records", func(key, value []byte) bool {
+		sum += sumOf(key, value)
+		return ctx.Err() == nil
+	})
+	return sum == stored.Value, ctx.Err()
 }
 
 // Deletion is a record that a compaction removes.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/maphash"
 	"runtime/debug"
 
 	"sluice/stages/apply/backend"
@@ -26,14 +27,17 @@ func verify(ctx context.Context, r backend.Reader, visit func(*storedRecord)) (e
 	}
 	compactRev := max(finished, scheduled)
 	order := sequenceAfter(compactRev)
-	lineages := newLineageTable()
+	lineages, seed := map[[2]uint64]lineage{}, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 	var rec storedRecord
 	backend.ScanRecords(r, "checking the database's records", func(key, value []byte) bool {
 		if err = rec.read(key, value); err == nil {
 			err = order.add(rec.rev, value)
 		}
 		if err == nil && rec.rev.main > compactRev {
-			err = lineages.of(rec.kv.Key).add(rec.rev, rec.kv.CreateRevision, rec.kv.Version, compactRev)
+			id := [2]uint64{maphash.Bytes(seed[0], rec.kv.Key), maphash.Bytes(seed[1], rec.kv.Key)} // keys can be long
+			l := lineages[id]
+			err = l.add(rec.rev, rec.kv.CreateRevision, rec.kv.Version, compactRev)
+			lineages[id] = l
 		}
 		if err == nil {
 			visit(&rec)
