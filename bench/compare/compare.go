@@ -88,7 +88,7 @@ func (c *Comparison) Parse(f *flags.Set, args []string, without ...string) error
 		return flags.Invalid(errors.New("--pairs must be at least 1"))
 	}
 	c.SluiceFlags, c.EtcdFlags = sluiceFlags(), strings.Fields(*etcdFlags)
-	return saved.CheckWritable(c.JSON)
+	return saved.CheckWritable("", c.JSON)
 }
 
 // Servers returns "Sluice", then "etcd" unless --alone is given, and then "control" if --control is.

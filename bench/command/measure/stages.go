@@ -99,7 +99,7 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	if err != nil {
 		return flags.Invalid(err)
 	}
-	if err := saved.CheckWritable(o.save, o.report, o.profile); err != nil {
+	if err := saved.CheckWritable(o.against, o.save, o.report, o.profile); err != nil {
 		return err
 	}
 	if o.fleet != nil {

@@ -117,7 +117,7 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 	if err != nil {
 		return flags.Invalid(err)
 	}
-	if err := saved.CheckWritable(o.save, o.report); err != nil {
+	if err := saved.CheckWritable(o.against, o.save, o.report); err != nil {
 		return err
 	}
 	before, err := saved.Read[SweepResults](o.against)

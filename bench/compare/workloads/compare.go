@@ -55,7 +55,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 func runCompare(ctx context.Context, o compareOptions) (err error) {
 	c := &comparison{compareOptions: o, results: describe(o)}
 	defer c.Progress.Clear()
-	if err := saved.CheckWritable(o.report); err != nil {
+	if err := saved.CheckWritable(o.against, "", o.report, o.profile); err != nil {
 		return err
 	}
 	before, err := load(o.against)

@@ -40,9 +40,14 @@ func Read[T any](path string) (*T, error) {
 	return results, nil
 }
 
-// CheckWritable reports a file that could not be written after a run. It changes no file, and skips empty paths.
-func CheckWritable(paths ...string) error {
-	for _, path := range paths {
+// CheckWritable reports a file that could not be written after a run. Of these, only results may replace the file of
+// --against, earlier. It changes no file, and skips empty paths.
+func CheckWritable(earlier, results string, others ...string) error {
+	baseline, _ := os.Stat(earlier) // Read reports its errors
+	for i, path := range append([]string{results}, others...) {
+		if target, err := os.Stat(path); err == nil && i > 0 && os.SameFile(target, baseline) {
+			return fmt.Errorf("cannot save the results: %s would overwrite the file of --against", path)
+		}
 		info, err := os.Lstat(path)
 		exists := err == nil
 		if path == "" || exists && !info.Mode().IsRegular() && !info.IsDir() { // opening a pipe would end its reader

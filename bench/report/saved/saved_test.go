@@ -2,6 +2,7 @@ package saved
 
 import (
 	"encoding/binary"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -26,5 +27,23 @@ func TestResultsAreReadInWindowsEncodings(t *testing.T) {
 		if got, err := Read[struct{ Unit string }](path); err != nil || got.Unit != "µs" {
 			t.Errorf("%s: got %v, error %v", name, got, err)
 		}
+	}
+}
+
+func TestOnlyNewResultsMayReplaceTheEarlierOnes(t *testing.T) {
+	dir := t.TempDir()
+	earlier, link := filepath.Join(dir, "earlier.json"), filepath.Join(dir, "link.html")
+	err := errors.Join(os.WriteFile(earlier, []byte("{}"), 0o600), os.Symlink(earlier, link))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, report := range []string{earlier, link} {
+		if CheckWritable(earlier, "", "", report) == nil {
+			t.Errorf("the report %s may overwrite the earlier results", report)
+		}
+	}
+	err = errors.Join(CheckWritable(earlier, earlier, filepath.Join(dir, "new.html")), CheckWritable("", "", earlier))
+	if err != nil {
+		t.Error(err)
 	}
 }
