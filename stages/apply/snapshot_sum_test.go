@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"sluice/stages/apply/mvcc"
 	"sluice/tests/testkit/longtest"
 )
@@ -25,7 +27,7 @@ func flipNear(rng *rand.Rand, text string) func([]byte) []byte {
 }
 
 func snapshotError(t *testing.T, s *Stage) error {
-	stream, err := s.Snapshot(t.Context())
+	stream, err := s.SnapshotForPeer(t.Context())
 	if err == nil {
 		must(t, stream.Close())
 	}
@@ -66,16 +68,20 @@ func TestHealthySnapshotMatchesItsSum(t *testing.T) {
 	defer m.stop()
 	rng := rand.New(rand.NewPCG(1, 0))
 	for round := range 20 {
-		m.do(put("a", "1"))
 		for range 20 {
 			m.do(randomRequest(rng, m.stage.Revision()))
 		}
+		m.do(put("a", "2"))
+		_, results := m.do(&request{Compaction: &pb.CompactionRequest{Revision: m.stage.Revision(), Physical: true}})
+		<-results[0].Physical
 		stream, err := m.stage.Snapshot(t.Context())
 		must(t, err)
 		matches, err := mvcc.MatchesSum(t.Context(), stream.Reader())
-		if !matches || err != nil {
-			t.Errorf("round %d: got %t, %v", round, matches, err)
+		view := m.stage.View()
+		if !matches || err != nil || view.KV.CompactionStrayed() {
+			t.Errorf("round %d: got %t, %v; strayed: %t", round, matches, err, view.KV.CompactionStrayed())
 		}
+		view.Release()
 		must(t, stream.Close())
 	}
 }

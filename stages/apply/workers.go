@@ -54,26 +54,46 @@ func (s *Stage) takeWork(ctx context.Context) error {
 
 // Snapshot returns an image of the database: everything applied before the call is in it. The backend asks apply
 // for a seal at an entry boundary; see backend.SnapshotStream for the index that came of it. Any goroutine.
-//
-// The image is for another member, which decodes every record when it installs it. So the records are only compared
-// with their stored sum here. If that fails, the checks of Download find the cause.
 func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
 	verify, err := s.snapshotVerifier()
 	if err != nil {
 		return nil, err
 	}
+	return s.checkedSnapshot(ctx, verify)
+}
+
+// SnapshotForPeer is Snapshot for another member, which decodes every record when it installs the image. So the records
+// are only compared with their stored sum here. If that proves nothing, all checks of Snapshot run.
+func (s *Stage) SnapshotForPeer(ctx context.Context) (*backend.SnapshotStream, error) {
+	verify, err := s.snapshotVerifier()
+	if err != nil {
+		return nil, err
+	}
+	return s.checkedSnapshot(ctx, func(ctx context.Context, r backend.Reader) error {
+		view := s.View()
+		strayed := view.KV.CompactionStrayed()
+		view.Release()
+		if strayed {
+			return verify(ctx, r)
+		}
+		switch intact, err := mvcc.MatchesSum(ctx, r); {
+		case err != nil:
+			return err
+		case !intact:
+			return verify(ctx, r)
+		}
+		return verifyTables(r)
+	})
+}
+
+func (s *Stage) checkedSnapshot(
+	ctx context.Context, verify func(context.Context, backend.Reader) error,
+) (*backend.SnapshotStream, error) {
 	stream, err := s.cfg.Backend.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r := stream.Reader()
-	intact, err := mvcc.MatchesSum(ctx, r)
-	if err == nil && intact {
-		err = verifyTables(r)
-	} else if err == nil {
-		err = verify(ctx, r)
-	}
-	if err != nil {
+	if err := verify(ctx, stream.Reader()); err != nil {
 		_ = stream.Close() // it cannot fail
 		return nil, err
 	}

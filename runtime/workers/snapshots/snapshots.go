@@ -34,7 +34,7 @@ type Config struct {
 		Withdraw(ctx context.Context, index uint64) error
 	}
 	Store interface {
-		Snapshot(ctx context.Context) (*backend.SnapshotStream, error)
+		SnapshotForPeer(ctx context.Context) (*backend.SnapshotStream, error)
 	}
 	Draining    func() bool // reports whether the database is waiting for its readers to finish
 	LearnersMax int
@@ -124,7 +124,7 @@ func (s *Source) Create(ctx context.Context) (*raftpb.Snapshot, error) {
 	if err := s.cfg.Fence.Err(); err != nil {
 		return nil, err
 	}
-	stream, err := s.cfg.Store.Snapshot(ctx)
+	stream, err := s.cfg.Store.SnapshotForPeer(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 // endlessCheck is a store whose check lasts beyond the start of a stop.
 type endlessCheck struct{ stopping chan struct{} }
 
-func (e endlessCheck) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
+func (e endlessCheck) SnapshotForPeer(ctx context.Context) (*backend.SnapshotStream, error) {
 	close(e.stopping)
 	<-ctx.Done()
 	return nil, ctx.Err()

@@ -91,6 +91,7 @@ func (s *Store) FinishCompaction(c *Compaction) {
 	}
 	s.compactions.running = nil
 	s.sum += c.sumCorrection()
+	s.strayed = s.strayed || c.deleted.count != c.indexed.count
 	s.w.Put(backend.Meta, []byte(metaFinished), revision{main: c.rev}.append(nil))
 	if c.hashed {
 		s.keepHash(compactionHash{hash: c.hash, prev: c.prev, rev: c.rev})

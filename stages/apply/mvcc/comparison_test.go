@@ -164,3 +164,29 @@ func TestComparisonWithEndedStoreFails(t *testing.T) {
 		}
 	}
 }
+
+func TestCompactionThatDeletesASurvivorHasStrayed(t *testing.T) {
+	r := newRandom(t, 1, Config{}, 0, 12)
+	r.grow(100)
+	if r.s.Publish(r.mem.snapshot()).CompactionStrayed() {
+		t.Fatal("a sound compaction has strayed")
+	}
+	for before := r.s.Revision(); r.s.Revision() == before; { // the last survivor must be a put
+		_, _ = r.s.Put(r.putRequest()) // some requests are invalid
+	}
+	err := r.s.Compact(r.s.Revision())
+	if err != nil {
+		t.Fatal(err)
+	}
+	view := r.s.Publish(r.mem.snapshot())
+	c := r.s.NextCompaction()
+	deletes, done := c.Next(view, 1)
+	c.keep = c.keep[:len(c.keep)-1] // as a fault in memory would
+	for r.s.CompactionDeletes(deletes); !done; r.s.CompactionDeletes(deletes) {
+		deletes, done = c.Next(view, 100)
+	}
+	r.s.FinishCompaction(c)
+	if !r.s.Publish(r.mem.snapshot()).CompactionStrayed() {
+		t.Error("the loss of a record went unnoticed")
+	}
+}

@@ -41,20 +41,31 @@ func VerifyWithSum(ctx context.Context, r backend.Reader) (differs bool, err err
 }
 
 // MatchesSum reports whether r has a stored sum, and records that add up to it. They are then the records that a Store
-// has checked in Load or has written itself. It decodes nothing, and so costs a fraction of Verify.
+// has checked in Load or has written itself, unless CompactionStrayed. That is known only once a compaction has ended,
+// so the result is false during one. It decodes no value, and so costs a fraction of Verify.
+//
+// As at a start, changes of several records can cancel in the sum. The worst case is the same bit at the same distance
+// from the end of two values, which cancels about once in ten thousand times.
 func MatchesSum(ctx context.Context, r backend.Reader) (matches bool, err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	stored := backend.StoredRecordSum(r)
-	if !stored.Valid {
-		return false, nil
+	finished, scheduled, err := compactionRevisions(r)
+	if !stored.Valid || err != nil || scheduled > finished {
+		return false, backend.Report(r, err)
 	}
 	var sum uint32
+	var malformed error // a checksum does not show where the key ends
 	backend.ScanRecords(r, "checking the database's records", func(key, value []byte) bool {
 		sum += sumOf(key, value)
-		return ctx.Err() == nil
+		_, malformed = readRevision(key)
+		return malformed == nil && ctx.Err() == nil
 	})
-	return sum == stored.Value, ctx.Err()
+	return malformed == nil && sum == stored.Value, ctx.Err()
 }
+
+// CompactionStrayed reports whether a compaction since Load has deleted more or fewer puts than the index has dropped.
+// The sum follows the deletes, so it cannot show that a needed record is gone.
+func (v *View) CompactionStrayed() bool { return v.strayed }
 
 // Deletion is a record that a compaction removes.
 type Deletion struct {

@@ -19,6 +19,7 @@ type state struct {
 	compactRev int64 // -1 before any compaction
 	live       int64 // keys that are not deleted
 	ended      bool  // see Ended
+	strayed    bool  // see CompactionStrayed
 	hashes     []compactionHash
 
 	observer     changed.Observer
