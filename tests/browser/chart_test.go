@@ -70,6 +70,19 @@ func TestBannerFoldsOnlyFurtherDelays(t *testing.T) {
 	awaitText(t, b, "#slow-count", `^21,050 slow$`)
 }
 
+func TestAdviceThatRepeatsAFindingIsShownForUncountedCalls(t *testing.T) {
+	b := pausedPage(t)
+	const hidden = `; show(cluster); byID("advice").hidden`
+	if !eval[bool](t, b, `cluster.advice = { finding: "down", evidence: [] };
+		cluster.calls = { text: "Calls to m3 are not counted.", record: {} }`+hidden) {
+		t.Error("the advice only repeats a finding, but is shown")
+	}
+	if eval[bool](t, b, `cluster.calls.partial = true`+hidden) {
+		t.Error("the page does not say that calls are missing")
+	}
+	awaitText(t, b, "#advice-summary", `^Calls to m3 are not counted\.$`)
+}
+
 func TestAdviceLinksToTheSlowestTraceIfItCan(t *testing.T) {
 	b := pausedPage(t)
 	const link = `; show(cluster); byID("advice-trace-id").href`

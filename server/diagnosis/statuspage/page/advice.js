@@ -19,7 +19,8 @@ async function revealCulprit(token) {
 
 function updateAdvice({ advice, findings, calls }, token) {
   const panel = byID("advice");
-  const onlyRepeatsFinding = advice && advice.finding && !advice.headline && !(calls && calls.record.reasons);
+  const callsMatter = calls && (calls.record.reasons || calls.partial || calls.restarted);
+  const onlyRepeatsFinding = advice && advice.finding && !advice.headline && !callsMatter;
   panel.hidden = !advice || Boolean(onlyRepeatsFinding);
   if (panel.hidden) return;
   if (advice.culprit) revealCulprit(token);
