@@ -80,6 +80,7 @@ type core struct {
 	readFor     uint64               // for which follower the last one was
 	readFirst   uint64               // from which entry
 	forgetAfter int                  // ticks until a leader may be forgotten again
+	resigning   int                  // ticks for which the leader's resignation can still take effect
 
 	trackerConfig tracker.Config // conf, as status reports it
 
@@ -297,6 +298,7 @@ func (c *core) tick(now, every int64) {
 	c.payDebt(c.allowanceBytes())
 	c.applyWait.tick(c.log)
 	c.watchTransfers()
+	c.watchResignation()
 	c.watchOutage()
 	c.pauseSilentFollowers()
 	c.closeWindow()

@@ -22,6 +22,8 @@ const (
 	stretchMax = 4
 	// syncRounds is how many syncs in a row a voter may need: two of entries, and one for its vote.
 	syncRounds = 3
+	// resignElections is for how many election timeouts a resignation can still reach the followers.
+	resignElections = 10
 )
 
 // poll is the pre-vote that follows the death of a leader. The survivors start at almost the same time, so with raft's
@@ -65,13 +67,21 @@ func (c *core) replace(term uint64) {
 	if st.GetTerm() != term || st.Lead == raft.None || c.forgetAfter > 0 {
 		return
 	}
-	c.losses.transferTerm = term + 1
+	c.losses.transferTerm, c.resigning = term+1, resignElections*c.set.ElectionTicks
 	if st.RaftState == raft.StateLeader {
 		return
 	}
 	c.forgetAfter, c.out.forgot = c.set.ElectionTicks, term
 	c.forget()
 	c.poll.resigned = true
+}
+
+// watchResignation forgets a resignation that has had no effect, so that a later loss of that leader is counted.
+func (c *core) watchResignation() {
+	if c.resigning == 1 && c.losses.transferTerm > c.standing.Term {
+		c.losses.transferTerm = 0
+	}
+	c.resigning = max(c.resigning-1, 0)
 }
 
 // fromResigned reports whether m would make this member follow a leader again that it is replacing.

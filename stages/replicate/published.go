@@ -40,7 +40,7 @@ func (p *published) update(c *core) {
 	p.stored.Store(c.stored)
 	p.unsynced.Store(c.log.appliedUnsynced())
 	p.tick.Store(c.lastTick)
-	p.fresh.Store(!c.frozen)
+	p.fresh.Store(!c.frozen && c.resigning == 0)
 	p.index.Store(c.log.index + 1)
 	p.last.Store(c.log.last())
 	p.kept.Store(c.log.past.index + 1)
@@ -117,7 +117,8 @@ func (s *Stage) TransferTimeout() time.Duration {
 
 // Fresh says whether this member's time may be trusted for leases: the last tick is at most three ticks
 // old, and since any longer pause the leadership was confirmed by a read round. A process that was frozen
-// may have been deposed meanwhile, and the first tick after it woke up must not hide that.
+// may have been deposed meanwhile, and the first tick after it woke up must not hide that. A leader that has
+// resigned is not fresh either, because it may hear late of its successor.
 func (s *Stage) Fresh() bool {
 	return s.published.fresh.Load() && s.TickAge() <= freshTicks*s.cfg.Tick
 }

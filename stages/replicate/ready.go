@@ -157,7 +157,7 @@ func (c *core) stand(rd *raft.Ready) {
 	}
 	if c.standing.Leading && (!was.Leading || was.Term != c.standing.Term) {
 		c.confAfter = c.log.last() // as raft: some conf change may be among these
-		c.frozen, c.frozenTil, c.ledAt = false, 0, c.ticks
+		c.frozen, c.frozenTil, c.resigning, c.ledAt = false, 0, 0, c.ticks
 		c.trails.lead(c.commit)
 	}
 	if c.standing.Leader != was.Leader || c.standing.Term != was.Term {

@@ -181,7 +181,7 @@ func (s *Stage) Forget(ctx context.Context) error {
 }
 
 // Replace makes this follower treat the leader of term as dead for an election timeout, unless that term is over. The
-// election does not count as the loss of a leader.
+// election does not count as the loss of a leader. That leader calls it too; see Fresh.
 func (s *Stage) Replace(ctx context.Context, term uint64) error {
 	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{resigned: term})
 }

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 )
@@ -57,6 +58,23 @@ func TestResignationThatReachesNoQuorumOrComesLateChangesNothing(t *testing.T) {
 			if s := m.c.standing; s.Term != term || s.Leader != leader.c.set.ID {
 				return fmt.Errorf("member %d is at %+v, want term %d", id, s, term)
 			}
+		}
+		return nil
+	})
+}
+
+func TestLossOfALeaderCountsAfterAResignationWithoutEffect(t *testing.T) {
+	forEachSeed(t, 3, true, func(c *timedCluster) error {
+		leader := c.leader()
+		term, follower := leader.c.standing.Term, c.others(leader)[0]
+		c.resign(term, []*member{leader, follower})
+		c.runFor(electionAfter)
+		if leader.c.resigning == 0 {
+			return errors.New("the leader renews leases without a confirmation")
+		}
+		c.runFor(resignElections * electionAfter)
+		if c.leader() != leader || leader.c.resigning != 0 || follower.c.losses.transferTerm > term {
+			return fmt.Errorf("the resignation is not forgotten: %+v, %d", follower.c.losses, leader.c.resigning)
 		}
 		return nil
 	})

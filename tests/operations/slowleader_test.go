@@ -2,6 +2,7 @@ package operations
 
 import (
 	"encoding/json"
+	"fmt"
 	"os/exec"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
 	"sluice/internal/sleep"
@@ -114,14 +116,50 @@ func TestSlowLeaderHandsOverAndSaysWhy(t *testing.T) {
 				out, _ := exec.CommandContext(t.Context(), slow.Program, "status", "--endpoints", leader.Client).Output()
 				return strings.Contains(strings.Join(strings.Fields(string(out)), " "), want)
 			})
-			for _, d := range c.Members {
-				metrics, err := d.Scrape(t.Context())
-				check(t, err)
-				if lost := metrics["sluice_leader_losses_total"]; lost != 0 {
-					t.Errorf("%s counts %v lost leaders", d.Name, lost)
-				}
-			}
+			wantNoLostLeader(t, c)
 		})
+	}
+}
+
+// At this distance, a write needs too long for a transfer, as it does on an overloaded link.
+func TestLeaderWithABacklogResignsAndFailsNoWrite(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c, slow := startLinked(t, 3, "--election-timeout=1200")
+	for _, d := range c.Members {
+		if d != slow {
+			c.Links.DelayOneWay(slow.Name, d.Name, 400*time.Millisecond)
+			c.Links.DelayOneWay(d.Name, slow.Name, 400*time.Millisecond)
+		}
+	}
+	ctx, direct := wait.Context(t), testkit.Connect(t, slow)
+	forwarded := testkit.Connect(t, c.Members[(slices.Index(c.Members, slow)+1)%3])
+	var puts errgroup.Group
+	n := 0
+	// A scrape for each put would give the leader more load than a successor has room for on a busy machine.
+	for ; (n%20 != 0 || !hasHandedOver(t, slow)) && ctx.Err() == nil; n++ {
+		client, key := []*clientv3.Client{direct, forwarded}[n%2], fmt.Sprint("key", n)
+		puts.Go(func() error { return errOf(client.Put(ctx, key, "value")) })
+		time.Sleep(50 * time.Millisecond)
+	}
+	check(t, puts.Wait())
+	testkit.AwaitLog(t, slow, "commit-delay")
+	stored, err := forwarded.Get(ctx, "key", clientv3.WithPrefix())
+	check(t, err)
+	if stored.Count != int64(n) || stored.Header.Revision != int64(n)+1 {
+		t.Errorf("%d puts have left %d keys at revision %d", n, stored.Count, stored.Header.Revision)
+	}
+	wantNoLostLeader(t, c)
+}
+
+func wantNoLostLeader(t *testing.T, c *process.Cluster) {
+	t.Helper()
+	for _, d := range c.Members {
+		metrics, err := d.Scrape(t.Context())
+		check(t, err)
+		if lost := metrics["sluice_leader_losses_total"]; lost != 0 {
+			t.Errorf("%s counts %v lost leaders", d.Name, lost)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"sluice/internal/sleep"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
@@ -31,6 +32,20 @@ func (t *commitTimer) observe(now time.Time, commit, last uint64) time.Duration 
 	return max(t.previous, now.Sub(t.appended))
 }
 
+// lastingBacklog returns how long entries need to commit, or 0 if a transfer could wait for them. A second reading tells
+// a backlog from a pause that has just ended.
+func (c *Controller) lastingBacklog(ctx context.Context) time.Duration {
+	const settleHeartbeats = 3 // commitTimer needs two to forget a slow entry
+	if time.Duration(c.backlog.Load()) < c.env.Election/2 || !sleep.For(ctx, settleHeartbeats*c.env.Heartbeat) {
+		return 0
+	}
+	backlog := time.Duration(c.backlog.Load())
+	if backlog < c.env.Election/2 {
+		return 0
+	}
+	return backlog
+}
+
 // resignation is the request of callResign. Its JSON keys are a peer protocol.
 type resignation struct {
 	Term uint64 `json:"term"`
@@ -43,6 +58,10 @@ type resignation struct {
 // transfer, that does not wait until a follower has the whole log. Entries that the successor lacks were not committed,
 // and the members that proposed them repeat them.
 func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64, err error) {
+	err = c.cfg.Raft.Replace(ctx, term)
+	if err != nil {
+		return 0, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.env.RequestTimeout)
 	sent := make(chan struct{})
 	defer func() {

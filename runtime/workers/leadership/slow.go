@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
 	finding "sluice/internal/condition"
@@ -123,12 +124,11 @@ func (c *Controller) survey(ctx context.Context) survey {
 		return &r
 	})
 	s := survey{
-		leader: c.env.ID, voters: []uint64{c.env.ID}, fit: c.fitSuccessors(), reports: map[uint64]report{},
+		leader: c.env.ID, voters: []uint64{c.env.ID}, reports: map[uint64]report{},
 		load: c.cfg.Usage().loadSince(before, time.Since(began)), handover: c.latestHandover(),
 	}
-	if backlog := time.Duration(c.backlog.Load()); backlog >= c.env.Election/2 {
-		s.backlog = backlog
-	}
+	s.backlog = c.lastingBacklog(ctx)
+	s.fit = c.fitSuccessors(s.backlog > 0)
 	for i, v := range others {
 		s.voters = append(s.voters, v.ID)
 		if reports[i] != nil {
@@ -142,16 +142,18 @@ func (c *Controller) survey(ctx context.Context) survey {
 }
 
 // fitSuccessors returns the voters that have caught up and are healthy. There is none while a member catches up from
-// the WAL or a snapshot, because a new leader might have to start that again.
-func (c *Controller) fitSuccessors() (ids []uint64) {
+// the WAL or a snapshot, because a new leader might have to start that again. Under a backlog, every
+// follower lags, so only a snapshot counts.
+func (c *Controller) fitSuccessors(backlog bool) (ids []uint64) {
 	inMemory, _ := c.cfg.Raft.Log()
 	for id, p := range c.cfg.Raft.Status().Progress {
-		if id != c.env.ID && p.Match+1 < inMemory && !c.cfg.Network.ActiveSince(id).IsZero() {
+		catchingUp := p.Match+1 < inMemory && (!backlog || p.State == tracker.StateSnapshot)
+		if id != c.env.ID && catchingUp && !c.cfg.Network.ActiveSince(id).IsZero() {
 			return nil
 		}
 	}
 	for _, next := range c.successors() {
-		if next.lag == 0 && next.condition == healthy {
+		if (next.lag == 0 || backlog) && next.condition == healthy {
 			ids = append(ids, next.id)
 		}
 	}
