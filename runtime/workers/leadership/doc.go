@@ -11,14 +11,15 @@
 //
 // A leader hands over for slowness in three steps, whatever the cause:
 //
-//  1. A hint costs no message. It is a late wake-up of the leader, or a slow response to its polls of the statuses.
+//  1. A hint costs no message. It is a late wake-up of the leader, a slow response to its polls, or a backlog.
 //  2. After a hint of 10 ms, the leader surveys the voters: each follower pings the others for two seconds, and reports
 //     the mean delays and the CPU time and bandwidth that it could use. Surveys that move nothing become rarer.
 //  3. If two surveys in a row show a much faster voter with room for the load, the leader transfers to it.
 //
 // A transfer waits until the successor has the whole log, which never happens if the leader's link cannot carry it. So a
 // leader whose entries need half an election timeout to commit resigns instead: the followers ignore it, and elect one
-// of themselves as after its death. If its delay is also 100 ms or more, it does so after one survey.
+// of themselves as after its death. If its delay is also 100 ms or more, it does so after one survey, which lasts
+// only a second if the backlog was there at its start.
 //
 // slow_core.go has those decisions, without clock or network. Reports also carry the age of the latest handover, so that
 // all members back off together.

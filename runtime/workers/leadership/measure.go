@@ -24,6 +24,9 @@ const (
 	callResign  = "resign" // the leader asks to be replaced
 )
 
+// measureBriefly is the request of callMeasure that halves measureFor.
+const measureBriefly = "briefly"
+
 const (
 	measureFor  = 2 * time.Second
 	pingGap     = 50 * time.Millisecond // the mean time between a response and the next ping
@@ -46,7 +49,7 @@ func (c *Controller) Calls() map[string]func(request []byte) ([]byte, error) {
 }
 
 // serveMeasure pings the other voters for measureFor, and returns a report.
-func (c *Controller) serveMeasure([]byte) ([]byte, error) {
+func (c *Controller) serveMeasure(request []byte) ([]byte, error) {
 	if c.cfg.Usage == nil || !c.measuring.CompareAndSwap(false, true) {
 		return nil, errMeasuring
 	}
@@ -54,8 +57,12 @@ func (c *Controller) serveMeasure([]byte) ([]byte, error) {
 	ctx, cancel := worker.UntilStop(context.Background(), c.env) // a peer call has no context
 	defer cancel()
 	others, before, began := c.otherVoters(), c.cfg.Usage(), time.Now()
+	until := began.Add(measureFor)
+	if string(request) == measureBriefly {
+		until = began.Add(measureFor / 2)
+	}
 	all := peercall.FanOut(ctx, others, measureFor+2*pingTimeout, func(ctx context.Context, v members.Member) pings {
-		return c.ping(ctx, v.ID, began.Add(measureFor))
+		return c.ping(ctx, v.ID, until)
 	})
 	r := report{Delays: map[uint64]time.Duration{}, Handover: c.latestHandover()}
 	r.Capacity.Cores = c.cfg.Usage().coresSince(before, time.Since(began))

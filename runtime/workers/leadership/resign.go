@@ -32,18 +32,22 @@ func (t *commitTimer) observe(now time.Time, commit, last uint64) time.Duration 
 	return max(t.previous, now.Sub(t.appended))
 }
 
-// lastingBacklog returns how long entries need to commit, or 0 if a transfer could wait for them. A second reading tells
-// a backlog from a pause that has just ended.
-func (c *Controller) lastingBacklog(ctx context.Context) time.Duration {
-	const settleHeartbeats = 3 // commitTimer needs two to forget a slow entry
-	if time.Duration(c.backlog.Load()) < c.env.Election/2 || !sleep.For(ctx, settleHeartbeats*c.env.Heartbeat) {
-		return 0
-	}
+// currentBacklog returns how long entries need to commit, or 0 if a transfer could wait for them.
+func (c *Controller) currentBacklog() time.Duration {
 	backlog := time.Duration(c.backlog.Load())
 	if backlog < c.env.Election/2 {
 		return 0
 	}
 	return backlog
+}
+
+// lastingBacklog is currentBacklog with a second reading, which tells a backlog from a pause that has just ended.
+func (c *Controller) lastingBacklog(ctx context.Context) time.Duration {
+	const settleHeartbeats = 3 // commitTimer needs two to forget a slow entry
+	if c.currentBacklog() == 0 || !sleep.For(ctx, settleHeartbeats*c.env.Heartbeat) {
+		return 0
+	}
+	return c.currentBacklog()
 }
 
 // resignation is the request of callResign. Its JSON keys are a peer protocol.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/tracker"
@@ -76,8 +77,8 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 	}
 }
 
-// awaitHint sleeps, and returns a sample of this member's delay that costs no message: how late it woke up, or how
-// soon a quorum responded to the latest poll of the statuses.
+// awaitHint sleeps, and returns a sample of this member's delay that costs no message: how late it woke up, how
+// soon a quorum responded to the latest poll of the statuses, or its backlog.
 func (c *Controller) awaitHint(ctx context.Context) time.Duration {
 	due := time.Now().Add(rand.N(hintGapMax))
 	sleep.For(ctx, time.Until(due))
@@ -94,7 +95,7 @@ func (c *Controller) awaitHint(ctx context.Context) time.Duration {
 	if len(polls) == 0 {
 		return late
 	}
-	return max(late, slowestOfQuorum(polls))
+	return max(late, slowestOfQuorum(polls), c.currentBacklog())
 }
 
 func (c *Controller) otherVoters() []members.Member {
@@ -115,14 +116,7 @@ func (c *Controller) hasRivals() bool {
 // survey has the other voters measure their delays, and measures this member's load meanwhile.
 func (c *Controller) survey(ctx context.Context) survey {
 	others, before, began := c.otherVoters(), c.cfg.Usage(), time.Now()
-	reports := peercall.FanOut(ctx, others, measureFor+3*pingTimeout, func(ctx context.Context, v members.Member) *report {
-		var r report
-		body, err := c.cfg.Network.Call(ctx, v.ID, callMeasure, nil)
-		if err != nil || json.Unmarshal(body, &r) != nil {
-			return nil // etcd and older releases do not measure
-		}
-		return &r
-	})
+	reports := c.collectReports(ctx, others)
 	s := survey{
 		leader: c.env.ID, voters: []uint64{c.env.ID}, reports: map[uint64]report{},
 		load: c.cfg.Usage().loadSince(before, time.Since(began)), handover: c.latestHandover(),
@@ -139,6 +133,29 @@ func (c *Controller) survey(ctx context.Context) survey {
 		}
 	}
 	return s
+}
+
+// collectReports returns nil for a voter that does not report. Under a backlog, writes are about to time out. It
+// then asks for a brief measurement, and waits only for a quorum: an overloaded link can hold up one call for seconds.
+func (c *Controller) collectReports(ctx context.Context, others []members.Member) []*report {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var request []byte
+	if c.currentBacklog() > 0 {
+		request = []byte(measureBriefly)
+	}
+	var arrived atomic.Int64
+	return peercall.FanOut(ctx, others, measureFor+3*pingTimeout, func(ctx context.Context, v members.Member) *report {
+		var r report
+		body, err := c.cfg.Network.Call(ctx, v.ID, callMeasure, request)
+		if err != nil || json.Unmarshal(body, &r) != nil {
+			return nil // etcd and older releases do not measure
+		}
+		if int(arrived.Add(1)) > (len(others)+1)/2 && c.currentBacklog() > 0 {
+			cancel()
+		}
+		return &r
+	})
 }
 
 // fitSuccessors returns the voters that have caught up and are healthy. There is none while a member catches up from
