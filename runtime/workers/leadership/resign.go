@@ -79,6 +79,7 @@ func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64,
 	for {
 		changed := c.cfg.Raft.Changed()
 		if leader := c.leader(); leader != 0 && leader != c.env.ID {
+			c.cfg.Resigned(term)
 			return leader, nil
 		}
 		select {
