@@ -48,7 +48,14 @@ func (c *Controller) Calls() map[string]func(request []byte) ([]byte, error) {
 	}
 }
 
-// serveMeasure pings the other voters for measureFor, and returns a report.
+func measureLength(request []byte) time.Duration {
+	if string(request) == measureBriefly {
+		return measureFor / 2
+	}
+	return measureFor
+}
+
+// serveMeasure pings the other voters, and returns a report.
 func (c *Controller) serveMeasure(request []byte) ([]byte, error) {
 	if c.cfg.Usage == nil || !c.measuring.CompareAndSwap(false, true) {
 		return nil, errMeasuring
@@ -57,10 +64,7 @@ func (c *Controller) serveMeasure(request []byte) ([]byte, error) {
 	ctx, cancel := worker.UntilStop(context.Background(), c.env) // a peer call has no context
 	defer cancel()
 	others, before, began := c.otherVoters(), c.cfg.Usage(), time.Now()
-	until := began.Add(measureFor)
-	if string(request) == measureBriefly {
-		until = began.Add(measureFor / 2)
-	}
+	until := began.Add(measureLength(request))
 	all := peercall.FanOut(ctx, others, measureFor+2*pingTimeout, func(ctx context.Context, v members.Member) pings {
 		return c.ping(ctx, v.ID, until)
 	})

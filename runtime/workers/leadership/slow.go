@@ -136,7 +136,8 @@ func (c *Controller) survey(ctx context.Context) survey {
 }
 
 // collectReports returns nil for a voter that does not report. Under a backlog, writes are about to time out. It
-// then asks for a brief measurement, and waits only for a quorum: an overloaded link can hold up one call for seconds.
+// then asks for a brief measurement, and waits only for a quorum, or until a sound link would have brought every report:
+// an overloaded link can hold up a call for seconds.
 func (c *Controller) collectReports(ctx context.Context, others []members.Member) []*report {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -144,6 +145,12 @@ func (c *Controller) collectReports(ctx context.Context, others []members.Member
 	if c.currentBacklog() > 0 {
 		request = []byte(measureBriefly)
 	}
+	overdue := time.AfterFunc(measureLength(request)+3*pingTimeout/2, func() {
+		if c.currentBacklog() > 0 {
+			cancel()
+		}
+	})
+	defer overdue.Stop()
 	var arrived atomic.Int64
 	return peercall.FanOut(ctx, others, measureFor+3*pingTimeout, func(ctx context.Context, v members.Member) *report {
 		var r report

@@ -79,19 +79,34 @@ func (s survey) delay(a, b uint64, unknown time.Duration) time.Duration {
 }
 
 // quorumDelay returns how soon a voter hears from a quorum. A missing measurement, such as one of an etcd member, counts
-// in the leader's favour.
+// in the leader's favour, unless the leader's link has held it up.
 func (s survey) quorumDelay(id uint64) time.Duration {
-	unknown := unreachable
-	if id == s.leader {
-		unknown = 0
-	}
 	var delays []time.Duration
 	for _, peer := range s.voters {
-		if peer != id {
-			delays = append(delays, s.delay(id, peer, unknown))
+		switch {
+		case peer == id:
+		case id != s.leader:
+			delays = append(delays, s.delay(id, peer, unreachable))
+		case s.heldUp(peer):
+			delays = append(delays, s.delay(id, peer, pingTimeout))
+		default:
+			delays = append(delays, s.delay(id, peer, 0))
 		}
 	}
 	return slowestOfQuorum(delays)
+}
+
+// heldUp reports whether a voter's report is missing under a backlog, although the voter responds promptly to a
+// follower whose own link to the leader is congested.
+func (s survey) heldUp(id uint64) bool {
+	_, reported := s.reports[id]
+	for _, r := range s.reports {
+		delay, pinged := r.Delays[id]
+		if s.backlog > 0 && !reported && pinged && delay < congestedDelay && r.Delays[s.leader] >= congestedDelay {
+			return true
+		}
+	}
+	return false
 }
 
 // slowestOfQuorum takes the delays of all other voters, of which there must be one.

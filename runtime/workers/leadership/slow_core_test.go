@@ -50,6 +50,13 @@ func (s survey) withEtcd(ids ...uint64) survey {
 	return s
 }
 
+func (s survey) withoutReports(ids ...uint64) survey {
+	for _, id := range ids {
+		delete(s.reports, id)
+	}
+	return s
+}
+
 func (s survey) withDown(id uint64) survey {
 	s = s.withEtcd(id)
 	s.down, s.fit = []uint64{id}, slices.DeleteFunc(s.fit, func(fit uint64) bool { return fit == id })
@@ -127,18 +134,22 @@ func TestOneSlowSurveyMovesNothing(t *testing.T) {
 }
 
 func TestLeaderWithABacklogResigns(t *testing.T) {
+	lossy := func(r *report) { r.Delays[1] *= 2 }
 	narrow := func(r *report) { r.Capacity.BytesPerSecond = 300_000 }
 	for name, c := range map[string]struct {
 		survey  survey
 		surveys int // until it resigns; 0 for never
 	}{
-		"congested link":              {surveyOf(250*ms, ms, ms, ms, ms), 1},
-		"the fit voter has most loss": {surveyOf(250*ms, ms, ms).with(func(r *report) { r.Delays[1] *= 2 }, 2).withFit(2), 1},
-		"slow disks, a little away":   {surveyOf(30*ms, ms, ms), 2},
-		"slow disks":                  {surveyOf(ms, ms, ms), 0},
-		"all links are congested":     {surveyOf(250*ms, 250*ms, 250*ms), 0},
-		"all links are as narrow":     {surveyOf(250*ms, ms, ms).with(narrow, 2, 3), 0},
-		"the others run etcd":         {surveyOf(250*ms, ms, ms).withEtcd(2, 3), 0},
+		"congested link":                  {surveyOf(250*ms, ms, ms, ms, ms), 1},
+		"the fit voter has most loss":     {surveyOf(250*ms, ms, ms).with(lossy, 2).withFit(2), 1},
+		"slow disks, a little away":       {surveyOf(30*ms, ms, ms), 2},
+		"most reports are held up":        {surveyOf(250*ms, ms, ms, ms, ms).withoutReports(3, 4, 5), 1},
+		"reports are late on sound links": {surveyOf(ms, ms, ms, ms, ms).withoutReports(3, 4, 5), 0},
+		"most followers run etcd":         {surveyOf(250*ms, ms, ms, ms, ms).withEtcd(3, 4, 5), 0},
+		"slow disks":                      {surveyOf(ms, ms, ms), 0},
+		"all links are congested":         {surveyOf(250*ms, 250*ms, 250*ms), 0},
+		"all links are as narrow":         {surveyOf(250*ms, ms, ms).with(narrow, 2, 3), 0},
+		"the others run etcd":             {surveyOf(250*ms, ms, ms).withEtcd(2, 3), 0},
 	} {
 		c.survey.backlog = time.Second
 		m, _, surveys := play(new(slowCore), time.Hour, func(time.Duration) survey { return c.survey })
