@@ -74,7 +74,7 @@ func (m *Member) buildRaftWorkers() {
 		Handover: m.cfg.SlowLeaderHandover, Usage: leadership.ProcessUsage(m.net.sentBytes),
 		SteppedDown: func(reason string) { m.cfg.Metrics.Own.StepDowns.WithLabelValues(reason).Inc() },
 		Pinged:      m.cfg.Metrics.Own.HandoverPings.Inc,
-		Resigned:    m.net.discardAppends,
+		ClearLink:   m.net.clearLink,
 		Urgent: func() bool { // the leader uploads the archive, from its WAL
 			return m.cfg.DiskStallMax > 0 || m.cfg.Archive.URL != "" || m.replicate.NeedsDisk() || m.backend.HalfFull()
 		},

@@ -25,7 +25,7 @@ import (
 // real one is peer.Transport; simulations have one of their own. No method but Run waits.
 //
 // A Network may also have the method HonoursTerms of peer.Transport. Without it, a follower repeats no write that was
-// lost with its leader. DiscardAppends is optional too.
+// lost with its leader. ClearLink is optional too.
 type Network interface {
 	// Run serves until ctx ends or Close. It ends with mailbox.ErrClosed after Close.
 	Run(ctx context.Context) error
@@ -139,10 +139,10 @@ func (n *network) honoursTerms(id uint64) bool {
 	return ok && outer.HonoursTerms(id)
 }
 
-// discardAppends drops the appends up to term that still wait for the network, if it can.
-func (n *network) discardAppends(term uint64) {
-	if outer, ok := n.outer.(interface{ DiscardAppends(term uint64) }); ok {
-		outer.DiscardAppends(term)
+// clearLink drops the unsent messages of a leader that resigns in term, if the network can.
+func (n *network) clearLink(term uint64) {
+	if outer, ok := n.outer.(interface{ ClearLink(term uint64) }); ok {
+		outer.ClearLink(term)
 	}
 }
 

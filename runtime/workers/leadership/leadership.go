@@ -74,7 +74,7 @@ type Config struct {
 	Usage       func() Usage           // nil if the member takes no part in surveys
 	SteppedDown func(reason string)    // optional
 	Pinged      func()                 // optional; called for each ping that this member sends in a survey
-	Resigned    func(term uint64)      // called when a successor leads after this member has resigned in term
+	ClearLink   func(term uint64)      // drops the unsent messages of this leader when it resigns
 	// Lifetime returns the context of the started member. It ends on a failure or a hard stop.
 	Lifetime func() context.Context
 }

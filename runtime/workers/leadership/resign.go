@@ -66,6 +66,7 @@ func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64,
 	if err != nil {
 		return 0, err
 	}
+	c.cfg.ClearLink(term)
 	ctx, cancel := context.WithTimeout(ctx, c.env.RequestTimeout)
 	sent := make(chan struct{})
 	defer func() {
@@ -79,7 +80,6 @@ func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64,
 	for {
 		changed := c.cfg.Raft.Changed()
 		if leader := c.leader(); leader != 0 && leader != c.env.ID {
-			c.cfg.Resigned(term)
 			return leader, nil
 		}
 		select {

@@ -3,21 +3,34 @@ package peer
 import (
 	"crypto/tls"
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
 )
 
-// DiscardAppends drops the unsent appends up to term, which this member no longer leads. On an overloaded link, they
-// would delay everything else for seconds. The kernel holds some of them, so the log streams are reset, and the peers
-// dial them again.
-func (t *Transport) DiscardAppends(term uint64) {
-	t.discardedTerm.Store(term)
+// discardElections is for how many election timeouts a leader that resigns sends no appends. If it still leads by then,
+// its followers have not replaced it.
+const discardElections = 3
+
+// discard describes the appends that the log lanes drop.
+type discard struct {
+	term  uint64
+	until time.Time
+}
+
+// ClearLink frees the overloaded link of a leader that resigns in term. Its unsent messages would delay everything else
+// for seconds. It resets its streams, because the kernel holds some of them, and the peers dial again. The appends of
+// that term are dropped for a while.
+func (t *Transport) ClearLink(term uint64) {
+	t.discard.Store(&discard{term: term, until: time.Now().Add(discardElections * t.cfg.ElectionTimeout)})
 	for _, p := range t.known.Load().peers {
-		if s := p.streams[app].Load(); s != nil {
-			s.reset()
-			p.detach(s, mailbox.ErrClosed)
+		for k := range p.streams {
+			if s := p.streams[k].Load(); s != nil {
+				s.reset()
+				p.detach(s, mailbox.ErrClosed)
+			}
 		}
 	}
 }
@@ -33,13 +46,17 @@ func (s *stream) reset() {
 	}
 }
 
-// withoutDiscarded removes the messages that DiscardAppends has dropped.
-func (t *Transport) withoutDiscarded(msgs []*raftpb.Message) []*raftpb.Message {
-	term := t.discardedTerm.Load()
-	if term == 0 {
+// withoutDiscarded removes the appends that ClearLink drops. As for a full lane, Raft learns of that.
+func (p *peer) withoutDiscarded(msgs []*raftpb.Message) []*raftpb.Message {
+	d := p.t.discard.Load()
+	if d == nil || time.Now().After(d.until) {
 		return msgs
 	}
-	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
-		return m.GetType() == raftpb.MsgApp && m.GetTerm() <= term
+	kept := slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
+		return m.GetType() == raftpb.MsgApp && m.GetTerm() == d.term
 	})
+	if len(kept) < len(msgs) {
+		p.dropped.Store(true)
+	}
+	return kept
 }

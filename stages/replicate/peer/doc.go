@@ -34,7 +34,7 @@
 // Sluice members recognize each other by a header, which etcd ignores. Between them, an interrupted snapshot transfer
 // resumes where it stopped (snapsend.go), and /sluice/ serves calls that only they make (Handle, Call).
 //
-// A leader that has resigned drops its unsent appends, and resets the streams that hold them (discard.go).
+// A leader that resigns drops its unsent appends, and resets its streams (discard.go).
 //
 // Sluice members also refuse each other if they belong to two clusters with the same ID (lineage.go).
 //

@@ -48,7 +48,7 @@ func (p *peer) serveLane(ctx context.Context, k kind) {
 			if errors.Is(err, mailbox.ErrClosed) {
 				return
 			}
-			err = o.transmit(ctx, p.t.withoutDiscarded(o.msgs))
+			err = o.transmit(ctx, p.withoutDiscarded(o.msgs))
 			clear(o.msgs)
 		case <-beat.C:
 			if s := p.streams[k].Load(); s != nil {

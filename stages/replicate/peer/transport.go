@@ -38,7 +38,7 @@ type Transport struct {
 
 	// Published: batches that may wait for each member, at least 1. Written under mu; read by whoever makes a peer.
 	controlRoom, logRoom atomic.Int64
-	discardedTerm        atomic.Uint64 // written by DiscardAppends; read by the lanes
+	discard              atomic.Pointer[discard] // written by ClearLink; read by the lanes
 
 	known       atomic.Pointer[table] // written under mu; read by Send and by requests
 	mu          sync.Mutex            // guards the writing of known, and what follows
