@@ -162,14 +162,15 @@ func (n *network) Call(ctx context.Context, to uint64, name string, request []by
 	return n.outer.Call(ctx, to, name, request)
 }
 
-// sentBytes returns what the member has sent to the peers that are connected.
-func (n *network) sentBytes() (sum float64) {
+// traffic returns what the member has sent to the peers that are connected, and what its log would be for all of them.
+func (n *network) traffic() (sentBytes, logBytes float64) {
 	for _, x := range peercall.Others(n.Members().List(), n.m.boot.MemberID) {
 		if !n.ActiveSince(x.ID).IsZero() {
-			sum += metrics.Value(n.m.cfg.Metrics.Peers.SentBytes.WithLabelValues(text.Hex(x.ID)))
+			sentBytes += metrics.Value(n.m.cfg.Metrics.Peers.SentBytes.WithLabelValues(text.Hex(x.ID)))
+			logBytes += metrics.Value(n.m.cfg.Metrics.WALBytes)
 		}
 	}
-	return sum
+	return sentBytes, logBytes
 }
 
 // barred says whether id was a member once: nothing passes from it and to it any more.

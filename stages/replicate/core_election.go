@@ -22,8 +22,9 @@ const (
 	stretchMax = 4
 	// syncRounds is how many syncs in a row a voter may need: two of entries, and one for its vote.
 	syncRounds = 3
-	// resignElections is for how many election timeouts a resignation can still reach the followers.
-	resignElections = 10
+	// resignElections is for how many election timeouts a resignation can still reach the followers. Its call lasts
+	// 5 s and two election timeouts, and the timeout can be as short as 100 ms.
+	resignElections = 60
 )
 
 // poll is the pre-vote that follows the death of a leader. The survivors start at almost the same time, so with raft's

@@ -89,7 +89,7 @@ type Controller struct {
 	removed    atomic.Bool   // written by RunRemoval
 
 	chosenIn   atomic.Uint64                // the term for which an operator chose this member, until RunHandover takes it
-	handedOver atomic.Pointer[pastHandover] // written by RunHandover
+	handedOver atomic.Pointer[pastHandover] // written by RunHandover and serveResign
 	measuring  atomic.Bool
 }
 

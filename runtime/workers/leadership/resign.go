@@ -53,6 +53,8 @@ func (c *Controller) lastingBacklog(ctx context.Context) time.Duration {
 // resignation is the request of callResign. Its JSON keys are a peer protocol.
 type resignation struct {
 	Term uint64 `json:"term"`
+	// Pause follows this handover. The followers keep it, because the next leader may not get this leader's report.
+	Pause time.Duration `json:"pause"`
 	// Relay makes the receiver pass it on. The leader's own calls can arrive seconds apart on an overloaded link, and
 	// the followers must start their election together.
 	Relay bool `json:"relay,omitempty"`
@@ -61,7 +63,7 @@ type resignation struct {
 // resign asks the followers to replace this leader as they would a dead one, and returns its successor. Unlike a
 // transfer, that does not wait until a follower has the whole log. Entries that the successor lacks were not committed,
 // and the members that proposed them repeat them.
-func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64, err error) {
+func (c *Controller) resign(ctx context.Context, term uint64, pause time.Duration) (successor uint64, err error) {
 	err = c.cfg.Raft.Replace(ctx, term)
 	if err != nil {
 		return 0, err
@@ -75,7 +77,7 @@ func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64,
 	}()
 	go func() {
 		defer close(sent)
-		c.sendResignation(ctx, resignation{Term: term, Relay: true}, c.env.RequestTimeout)
+		c.sendResignation(ctx, resignation{Term: term, Pause: pause, Relay: true}, c.env.RequestTimeout)
 	}()
 	for {
 		changed := c.cfg.Raft.Changed()
@@ -92,7 +94,7 @@ func (c *Controller) resign(ctx context.Context, term uint64) (successor uint64,
 
 // sendResignation calls the other voters. Failures do not matter while a quorum gets the request.
 func (c *Controller) sendResignation(ctx context.Context, r resignation, timeout time.Duration) {
-	request, _ := json.Marshal(r) // a number and a bool
+	request, _ := json.Marshal(r) // numbers and a bool
 	peercall.FanOut(ctx, c.otherVoters(), timeout, func(ctx context.Context, v members.Member) error {
 		if !c.cfg.Network.RunsSluice(v.ID) {
 			return nil
@@ -110,9 +112,10 @@ func (c *Controller) serveResign(request []byte) ([]byte, error) {
 	}
 	ctx, cancel := worker.UntilStop(context.Background(), c.env) // a peer call has no context
 	defer cancel()
+	c.handedOver.Store(&pastHandover{at: time.Now(), pause: r.Pause})
 	err = c.cfg.Raft.Replace(ctx, r.Term)
 	if r.Relay {
-		c.sendResignation(ctx, resignation{Term: r.Term}, c.env.Election)
+		c.sendResignation(ctx, resignation{Term: r.Term, Pause: r.Pause}, c.env.Election)
 	}
 	return nil, err
 }

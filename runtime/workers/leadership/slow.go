@@ -190,7 +190,7 @@ func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	var err error
 	if m.backlog > 0 {
 		log.Warn(message, zap.Duration("commit-delay", m.backlog))
-		m.to, err = c.resign(ctx, term)
+		m.to, err = c.resign(ctx, term, m.pause)
 	} else {
 		log = log.With(zap.String("transferee-member-id", text.Hex(m.to)))
 		log.Warn(message, zap.Duration("transferee-quorum-delay", m.theirs))
@@ -219,7 +219,7 @@ func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	})
 }
 
-// pastHandover is this member's latest handover.
+// pastHandover is this member's latest handover, or a later resignation of its leader.
 type pastHandover struct {
 	at    time.Time
 	pause time.Duration

@@ -338,3 +338,11 @@ func TestMissedSurveyOfANewFaultIsSoonRepeated(t *testing.T) {
 		t.Errorf("moves to %d at %v", m.to, at)
 	}
 }
+
+func TestLoadIncludesTheLogThatIsNotSentYet(t *testing.T) {
+	for _, u := range []Usage{{SentBytes: 100, LogBytes: 5000}, {SentBytes: 5000, LogBytes: 100}} {
+		if got := u.loadSince(Usage{}, time.Second).BytesPerSecond; got != 5000 {
+			t.Errorf("%+v: got %v bytes a second, want 5000", u, got)
+		}
+	}
+}

@@ -20,16 +20,19 @@ type Usage struct {
 	Idle      time.Duration // of all cores of the machine
 	Cores     float64       // the most that the process may use
 	SentBytes float64       // to its peers
+	// LogBytes is its WAL's bytes times the number of peers. On an overloaded link, SentBytes can stand still for seconds.
+	LogBytes float64
 }
 
 // ProcessUsage returns a Config.Usage for this process.
-func ProcessUsage(sentBytes func() float64) func() Usage {
+func ProcessUsage(traffic func() (sentBytes, logBytes float64)) func() Usage {
 	meter := tracing.NewCPUMeter()
 	return func() Usage {
 		cpu := meter.Read()
 		cores := float64(min(cpu.Procs, goruntime.NumCPU()))
 		cores = min(cores, cmp.Or(meter.Limit(), cores))
-		u := Usage{CPU: cpu.Used, Throttled: cpu.Throttled, Cores: cores, SentBytes: sentBytes()}
+		u := Usage{CPU: cpu.Used, Throttled: cpu.Throttled, Cores: cores}
+		u.SentBytes, u.LogBytes = traffic()
 		if proc, err := procfs.NewDefaultFS(); err == nil {
 			stat, _ := proc.Stat() // without it, no core counts as idle
 			u.Idle = time.Duration((stat.CPUTotal.Idle + stat.CPUTotal.Iowait) * float64(time.Second))
@@ -41,7 +44,7 @@ func ProcessUsage(sentBytes func() float64) func() Usage {
 func (u Usage) loadSince(before Usage, elapsed time.Duration) resources {
 	load := resources{
 		Cores:          (u.CPU - before.CPU).Seconds() / elapsed.Seconds(),
-		BytesPerSecond: (u.SentBytes - before.SentBytes) / elapsed.Seconds(),
+		BytesPerSecond: max(u.SentBytes-before.SentBytes, u.LogBytes-before.LogBytes) / elapsed.Seconds(),
 	}
 	if u.Throttled > before.Throttled { // its bursts need the whole limit, whatever the mean
 		load.Cores = max(load.Cores, u.Cores)
