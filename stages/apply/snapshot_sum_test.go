@@ -1,9 +1,9 @@
 package apply
 
 import (
-	"bytes"
 	"io"
 	"math/rand/v2"
+	"regexp"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,10 +17,8 @@ func flipNear(rng *rand.Rand, text string) func([]byte) []byte {
 	const before = 30 // the length of the revision and of the fields that precede a value
 	distance, bit := rng.IntN(before+len(text))-before, byte(1)<<rng.IntN(8)
 	return func(db []byte) []byte {
-		for at := range db {
-			if bytes.HasPrefix(db[at:], []byte(text)) {
-				db[at+distance] ^= bit
-			}
+		for _, match := range regexp.MustCompile(text).FindAllIndex(db, -1) {
+			db[match[0]+distance] ^= bit
 		}
 		return db
 	}
@@ -53,6 +51,7 @@ func TestSnapshotFindsTheDamageThatADownloadFinds(t *testing.T) {
 			m := startWithoutRemaps(t, dir, func(c *Config) { c.Store.ValueCacheBytes = -1 })
 			fillForScrub(m)
 			must(t, check(t, m.stage))
+			m.damaged.Store(true)
 			editInPlace(t, dir, flipNear(rand.New(rand.NewPCG(seed, 0)), []string{"old value", "new value"}[seed%2]))
 			if check(t, m.stage) == nil {
 				t.Errorf("seed %d: the %s has passed", seed, name)

@@ -114,6 +114,8 @@ func (r *recorder) took() []string {
 
 // member is a stage on a real database with everything that must run.
 type member struct {
+	damaged atomic.Bool // the test has damaged the file, which may end the backend
+
 	t      testing.TB
 	cfg    Config
 	disk   *backend.Backend
@@ -170,7 +172,9 @@ func startOn(t testing.TB, dir string, database backend.Config, change func(*Con
 		of.Add(1)
 		go func() {
 			defer of.Done()
-			if err := fn(ctx); err != nil && !errors.Is(err, mailbox.ErrClosed) && ctx.Err() == nil {
+			err := fn(ctx)
+			expected := errors.Is(err, mailbox.ErrClosed) || m.damaged.Load() && errors.Is(err, backend.ErrDamaged)
+			if err != nil && !expected && ctx.Err() == nil {
 				t.Errorf("run: %v", err)
 			}
 		}()
