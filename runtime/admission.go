@@ -4,7 +4,6 @@ import (
 	"sluice/runtime/workers/quota"
 	"sluice/runtime/workers/system"
 	"sluice/stages/apply/auth"
-	"sluice/stages/propose"
 )
 
 // buildAdmission builds the chain behind Member.Propose. A write passes these steps, which are built last to first:
@@ -19,7 +18,7 @@ func (m *Member) buildAdmission() {
 	m.space = newSpaceGuard(m, m.propose)
 	m.quota = quota.NewGuard(m.env, quota.Config{
 		Propose: m.space.Propose, Barrier: m.propose.Barrier, Read: viewReader(m.apply),
-		Rules: func() *propose.Shares { return m.propose.Limits().Shares },
+		Rules: m.Shares,
 		Auth:  func() *auth.Table { return m.Tables().Auth },
 	})
 	m.timed = system.NewTimed(m.quota, m.cfg.Metrics.RequestDuration)

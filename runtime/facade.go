@@ -67,9 +67,12 @@ func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane
 // PendingBytesMax returns the current value of waiting-bytes-max.
 func (m *Member) PendingBytesMax() int64 { return m.propose.Limits().WaitingBytesMax }
 
+// Shares returns the current admission rules.
+func (m *Member) Shares() *propose.Shares { return m.propose.Limits().Shares }
+
 // Turn says who takes turns for a request of a user about a key, and with which weight; see propose.Shares.
 func (m *Member) Turn(user, from string, key []byte) (who string, weight int64) {
-	return m.propose.Limits().Shares.Turn(user, from, key)
+	return m.Shares().Turn(user, from, key)
 }
 
 // Barrier returns once the published view is at least as new as the moment of the call. trip may be nil.

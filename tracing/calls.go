@@ -97,10 +97,25 @@ func (t *Tracer) Count(trip *Trip) {
 	} else if trip.Conflict {
 		t.calls.Conflicts.Add(1)
 	}
-	if timed && trip.Work >= calls.WorkMin && !trip.small() {
+	if timed {
+		t.noteWork(trip)
+	}
+}
+
+// sendTimePerByte estimates the CPU time of sending a response, which no trip includes. A list of cached values costs
+// little else.
+const sendTimePerByte = time.Nanosecond
+
+// noteWork enters an expensive call into the log of work.
+func (t *Tracer) noteWork(trip *Trip) {
+	var read int64
+	if trip.Queued == 0 {
+		read = trip.Bytes
+	}
+	if work := trip.Work + time.Duration(read)*sendTimePerByte; work >= calls.WorkMin && !trip.small() {
 		t.calls.Work.Add(calls.Work{
-			Method: path.Base(trip.Method), Client: trip.Client, User: trip.User, Seconds: trip.Work.Seconds(),
-			Prefix: strconv.Quote(calls.Prefix(trip.firstKey())),
+			Method: path.Base(trip.Method), Client: trip.Client, User: trip.User, Seconds: work.Seconds(),
+			Read: float64(read), Prefix: strconv.Quote(calls.Prefix(trip.firstKey())),
 		}, trip.Ended)
 	}
 }

@@ -18,6 +18,7 @@ type Record struct {
 	Took     time.Duration `json:"took_ns"`
 	Code     string        `json:"code"` // of the gRPC status, "OK"
 	Trace    string        `json:"trace,omitempty"`
+	URL      string        `json:"trace_url,omitempty"` // of the trace in Jaeger; the status page fills it in
 	Term     uint64        `json:"term,omitempty"`
 	Index    uint64        `json:"index,omitempty"`
 	Revision int64         `json:"revision,omitempty"`

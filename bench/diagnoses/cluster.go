@@ -130,10 +130,15 @@ func (c *cluster) restart(ctx context.Context) error {
 	return c.makeLeader(ctx, c.leader)
 }
 
-func (c *cluster) stop() (err error) {
+func (c *cluster) disconnect() {
 	for _, client := range c.opened {
 		_ = client.Close() // its members are about to be killed
 	}
+	c.opened = nil
+}
+
+func (c *cluster) stop() (err error) {
+	c.disconnect()
 	for _, log := range c.logs {
 		_ = log.Close() // only the member writes to it
 	}

@@ -24,6 +24,7 @@ func Command(ctx context.Context, h host.Host, args []string) error {
 	f.Uint64Var(&cfg.Seed, "seed", 1, "`seed` of the first trial")
 	f.Uint64Var(&cfg.Step, "step", 1, fmt.Sprintf("`distance` between the seeds; %d repeats one situation", Cycle))
 	f.StringVar(&cfg.Record, "record", "", "add the trials to this `file`, for the tests to replay")
+	f.DurationVar(&cfg.Late, "late", 0, "also ask the incident history, after this `time` and a restart of every member")
 	f.BoolVar(&cfg.Verbose, "v", false, "print every diagnosis")
 	if err := f.Read(args, h.Stdout); err != nil {
 		return err

@@ -40,6 +40,9 @@
 // count the calls to one of their members, which is unreachable, runs etcd, was paused or has restarted. A single miss
 // fails the run.
 //
+// With --late, the members of a trial idle for 65 s, are killed, and start again when that time has passed. The advice
+// of the trial's worst minute in the incident history is then scored like the live advice, apart from its age.
+//
 // All faults are simulated on one machine. The data is in memory, and a slow disk is a delay of every sync. The
 // background job is a real defragmentation, on a simulated volume with a limited bandwidth. A trial is discarded,
 // before any tool is asked, if a hypervisor takes 5% of the CPU time.

@@ -2,10 +2,12 @@ package diagnoses
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"sluice/bench/report/term"
 	"sluice/tests/testkit/trials"
@@ -19,7 +21,8 @@ type Config struct {
 	Trials                 int    // in which the clients must have felt the cause
 	Verbose                bool   // print the details of right diagnoses too
 	Out                    io.Writer
-	Record                 string // a file to which the trials are added; Program must have the build tag evidence
+	Record                 string        // a file to which the trials are added; Program must have the build tag evidence
+	Late                   time.Duration // after which the incident history is asked too; 0 for never
 }
 
 // The shares of the diagnoses that are required to be right, and allowed to be wrong without doubt.
@@ -27,6 +30,12 @@ const rightMin, wrongMax = 0.85, 0.03
 
 // Run runs trials and prints their scores. It returns an error if a tool misses the requirement.
 func Run(ctx context.Context, cfg Config) error {
+	var late lateQuestions
+	err := run(ctx, cfg, &late)
+	return errors.Join(err, late.report(term.NewWriter(cfg.Out)))
+}
+
+func run(ctx context.Context, cfg Config, late *lateQuestions) error {
 	counts := map[string]map[score]int{byAdvice: {}, byStatus: {}, byVerdicts: {}, byPath: {}}
 	scored, silent := map[string]int{}, map[string]int{}
 	shares := map[string][]float64{}
@@ -36,6 +45,9 @@ func Run(ctx context.Context, cfg Config) error {
 		o, err := p.try(ctx, cfg)
 		if err != nil {
 			return fmt.Errorf("seed %d, %v: %w", seed, p, err)
+		}
+		if o.cluster != nil {
+			late.ask(ctx, o.cluster, o, seed, cfg.Late)
 		}
 		if o.recorded != nil {
 			o.recorded.Seed = seed

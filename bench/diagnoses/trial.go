@@ -57,6 +57,7 @@ type outcome struct {
 	scores                map[string]score
 	causes                []trials.Cause // the right diagnoses
 	recorded              *trials.Trial  // if the trials are recorded
+	cluster               *cluster       // still running, for the questions of Config.Late
 }
 
 func (p plan) try(ctx context.Context, cfg Config) (o outcome, err error) {
@@ -65,7 +66,13 @@ func (p plan) try(ctx context.Context, cfg Config) (o outcome, err error) {
 	fault := &injection{cluster: c}
 	defer func() {
 		cancel()
-		err = errors.Join(err, fault.running.Wait(), c.stop())
+		err = errors.Join(err, fault.running.Wait())
+		if err == nil && cfg.Late > 0 && o.scores != nil {
+			c.disconnect()
+			o.cluster = c
+		} else {
+			err = errors.Join(err, c.stop())
+		}
 	}()
 	if err := c.start(ctx, cfg); err != nil {
 		return o, err

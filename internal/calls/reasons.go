@@ -22,6 +22,7 @@ const (
 	Compacted            Reason = "revision compacted"
 	LeaseNotFound        Reason = "lease not found"
 	Diverted             Reason = "sent to another member"
+	ReadLimit            Reason = "timed out under a rule that limits reads"
 	Invalid              Reason = "invalid request"
 	Other                Reason = "other error"
 )

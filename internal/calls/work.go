@@ -28,7 +28,8 @@ type Work struct {
 	Prefix  string  `json:"prefix,omitempty"` // quoted; empty if key names may not be shown
 	Count   float64 `json:"n"`
 	Seconds float64 `json:"seconds"`
-	Age     float64 `json:"age_s"` // of the last call
+	Read    float64 `json:"read_bytes,omitempty"` // of the calls that only read, with their responses
+	Age     float64 `json:"age_s"`                // of the last call
 	First   float64 `json:"first_age_s"`
 }
 
@@ -41,15 +42,17 @@ func lessWork(a, b Work) int { return cmp.Compare(a.Seconds, b.Seconds) }
 
 // Prefix returns a key's directory, with at most two levels, such as /registry/pods/. A key without one ends at its
 // first colon, if it has one.
-func Prefix(key string) string {
+func Prefix[T string | []byte](key T) T {
 	key = key[:min(len(key), prefixBytesMax)]
-	end := cmp.Or(strings.IndexByte(key, ':')+1, len(key))
-	for i, levels := 1, 0; i < len(key) && levels < 2; i++ {
-		if key[i] == '/' {
+	end := 0
+	for i, levels := 0, 0; i < len(key) && levels < 2; i++ {
+		if key[i] == '/' && i > 0 {
 			end, levels = i+1, levels+1
+		} else if key[i] == ':' && end == 0 {
+			end = i + 1
 		}
 	}
-	return key[:end]
+	return key[:cmp.Or(end, len(key))]
 }
 
 // WorkLog keeps the heaviest work of about a minute. It is safe for concurrent use.
@@ -83,7 +86,7 @@ func addWork(list []Work, w Work) []Work {
 		return append(list, w)
 	}
 	sum := &list[i]
-	sum.First = max(sum.First, w.First)
+	sum.First, sum.Read = max(sum.First, w.First), sum.Read+w.Read
 	if w.Age < sum.Age && 2*w.Seconds/w.Count >= sum.Seconds/sum.Count { // a lighter call may be another process's
 		sum.Client = w.Client
 	}

@@ -22,6 +22,7 @@ const (
 	AdminLink       = "admin.sock"
 	AdminSocketPath = "admin-socket"
 	Settings        = "sluice-settings.json"
+	Incidents       = "incidents"
 	ApplyRules      = ".touch"
 
 	Fence         = "fence"

@@ -97,6 +97,11 @@ var table = []File{
 		Unreadable: "The member ignores them, and reports that.", Copy: yes, Delete: "Yes, to forget them",
 	},
 	{
+		Name: Incidents, Dirs: []Dir{Member}, Meaning: "A directory with the [incident history](../slow.md#what-happened).",
+		Unreadable: "The damaged minutes are taken from the peers, or shown as a gap.", Copy: yes,
+		Delete: "Yes, with that effect",
+	},
+	{
 		Name: Watermark, Dirs: []Dir{Log}, Meaning: "How far the log is known to be synced.",
 		Unreadable: "Damage at the end of the log can pass for a torn write.", Copy: no,
 		Delete: "Only in [a copy that is refused for it](../damage.md#copies-of-a-running-member)",

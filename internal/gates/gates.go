@@ -3,6 +3,7 @@
 // Most gates are named after their setting. At the others:
 //
 //   - running-writes, write-responses: writes wait for memory.
+//   - share-read-bytes-per-second: reads wait for an admission rule.
 //   - prefix-quota: writes near a quota wait for earlier ones.
 //   - decompression, password-slots: requests wait for a core.
 //   - not-ready: requests wait while the member joins.
@@ -37,6 +38,7 @@ const (
 	PrefixQuota    = "prefix-quota"
 	VolumeReserve  = "volume-reserve-bytes"
 	ReadBudget     = "read-budget-bytes"
+	ReadLimit      = "share-read-bytes-per-second"
 	PasswordSlots  = "password-slots"
 )
 
@@ -73,6 +75,7 @@ var Table = withMailboxes(map[string]Placement{
 	"membership-sync": apply, SealedBuffers: apply,
 	"revoke-rate": within("expire"),
 
+	ReadLimit:       {}, // the wait precedes the request's trace
 	"background-io": {}, // it delays a request only by closing another gate
 })
 

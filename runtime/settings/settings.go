@@ -11,6 +11,8 @@ import (
 
 	"github.com/agnivade/levenshtein"
 	"go.uber.org/zap"
+
+	"sluice/internal/event"
 )
 
 // ErrInvalid is wrapped by every refusal of a change: an unknown name, or a value out of bounds.
@@ -63,6 +65,9 @@ type Restart struct {
 
 // Change is one setting's new value.
 type Change struct{ Name, Value string }
+
+// Rules is the only setting whose value names keys.
+const Rules = "admission-shares"
 
 // Config of a Registry.
 type Config struct {
@@ -220,8 +225,13 @@ func (r *Registry) ChangeIf(expected map[string]string, changes []Change, by str
 		old := s.get()
 		s.apply()
 		s.by, s.at = by, r.cfg.Now()
+		values := fmt.Sprintf(" from %s to %s", old, s.get())
+		if s.name == Rules {
+			values = ""
+		}
 		r.cfg.Logger.Info("setting changed", zap.String("setting", s.name),
-			zap.String("old", old), zap.String("new", s.get()), zap.String("by", by))
+			zap.String("old", old), zap.String("new", s.get()), zap.String("by", by),
+			event.Field(event.Setting, "On {member}, %s was changed%s by %s.", s.name, values, by))
 		v := r.value(s.entry)
 		if v.Warning != "" {
 			r.cfg.Logger.Warn("setting has no effect", zap.String("setting", v.Name), zap.String("reason", v.Warning))

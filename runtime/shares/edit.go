@@ -68,12 +68,7 @@ func index(list []propose.Share, name string) int {
 	return slices.IndexFunc(list, func(s propose.Share) bool { return s.Name() == name })
 }
 
-// regulates reports whether a rule has a weight or a rate limit. Of such rules, only the first match applies.
-func regulates(s *propose.Share) bool {
-	return s.Weight > 0 || s.RequestsPerSecond > 0 || s.BytesPerSecond > 0 || s.WaitingMax > 0
-}
-
 // hides reports whether earlier matches every write that later matches.
 func hides(earlier, later *propose.Share) bool {
-	return regulates(earlier) && regulates(later) && !earlier.OfUser && strings.HasPrefix(later.Prefix, earlier.Prefix)
+	return earlier.Regulates() && later.Regulates() && !earlier.OfUser && strings.HasPrefix(later.Prefix, earlier.Prefix)
 }

@@ -12,6 +12,7 @@
 //	requests-per-second=N    beyond it requests are refused, as with the next two
 //	bytes-per-second=N       of encoded requests: 65536, 64KiB, 1.5MiB
 //	waiting-max=N            requests that wait for a result
+//	read-bytes-per-second=N  of responses; reads beyond it are delayed, and every such limit applies
 //	bytes-max=N, keys-max=N  a quota on the live keys of a prefix; every quota applies, not only the first match
 //	quota=warn               a write beyond the quota is reported but not refused; the default is quota=enforce
 //
@@ -48,6 +49,7 @@ func options() []option {
 		{"weight", settings.Messages, weightMax, func(s *propose.Share) *int64 { return &s.Weight }},
 		{"requests-per-second", settings.PerSecond, rateMax, func(s *propose.Share) *int64 { return &s.RequestsPerSecond }},
 		{"bytes-per-second", settings.Bytes, rateMax, func(s *propose.Share) *int64 { return &s.BytesPerSecond }},
+		{"read-bytes-per-second", settings.Bytes, rateMax, func(s *propose.Share) *int64 { return &s.ReadBytesPerSecond }},
 		{"waiting-max", settings.Messages, waitingMax, func(s *propose.Share) *int64 { return &s.WaitingMax }},
 		{"bytes-max", settings.Bytes, quotaMax, func(s *propose.Share) *int64 { return &s.BytesMax }},
 		{"keys-max", settings.Messages, quotaMax, func(s *propose.Share) *int64 { return &s.KeysMax }},
@@ -161,7 +163,7 @@ func setOptions(s *propose.Share, text string) error {
 		return errors.New("quota needs bytes-max or keys-max")
 	case s.OfUser && s.HasQuota():
 		return errors.New("bytes-max and keys-max need a prefix, because keys have no owner")
-	case !s.HasQuota() && !regulates(s):
+	case !s.HasQuota() && !s.Regulates() && s.ReadBytesPerSecond == 0:
 		return errLastOption
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-const optionNames = `weight|requests-per-second|bytes-per-second|waiting-max|bytes-max|keys-max|quota`
+const optionNames = `weight|requests-per-second|(?:read-)?bytes-per-second|waiting-max|bytes-max|keys-max|quota`
 
 var (
 	ruleStart   = regexp.MustCompile(`^\s*(user|prefix)\s*=`)

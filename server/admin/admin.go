@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/httpmethod"
 	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
 	"sluice/server/diagnosis/statuspage"
@@ -26,6 +27,13 @@ const Path = "/admin/settings"
 
 // ClusterPath is where the cluster's members and their meters are. It is read-only, under the same rules as Path.
 const ClusterPath = "/admin/cluster"
+
+// TopPath and IncidentsPath are where the load by client and the incident history are. They are read-only, under the
+// same rules as Path.
+const (
+	TopPath       = "/admin/top"
+	IncidentsPath = "/admin/incidents"
+)
 
 // SaveQuery in a PUT to Path also saves the changes, so that they last across restarts.
 const SaveQuery = "save=true"
@@ -53,6 +61,8 @@ type Config struct {
 	Save     func(names []string) error        // makes the current values of these settings last across restarts
 	Forget   func(names []string) error        // removes the saved values of these settings
 	Describe func(values []settings.Value)     // fills in Value.Restart
+	// Queries serve TopPath and IncidentsPath.
+	Queries map[string]http.Handler
 	// Usage serves UsagePath.
 	Usage func(ctx context.Context, q usage.Query) (usage.Report, error)
 	// ArchiveBase serves ArchiveBasePath.
@@ -150,6 +160,13 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 	}
 	if r.URL.Path == ClusterPath && cfg.Cluster != nil {
 		cfg.serveCluster(w, r)
+		return
+	}
+	if query := cfg.Queries[r.URL.Path]; query != nil {
+		if httpmethod.Only(http.MethodGet, w, r) {
+			setHeaders(w)
+			query.ServeHTTP(w, r)
+		}
 		return
 	}
 	if r.URL.Path == UsagePath && cfg.Usage != nil {

@@ -11,6 +11,7 @@ import (
 	"sluice/server/cli/gateway"
 	"sluice/server/cli/restore"
 	"sluice/server/cli/status"
+	"sluice/server/cli/top"
 	"sluice/server/cli/tune"
 	"sluice/server/cli/undo"
 	"sluice/server/cli/usage"
@@ -45,6 +46,9 @@ func builtinCommands() []Command {
 		}},
 		{status.Verb, status.Summary, func(in Invocation) (int, os.Signal) {
 			return status.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
+		}},
+		{top.Verb, top.Summary, func(in Invocation) (int, os.Signal) {
+			return top.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}},
 		{usage.Verb, usage.Summary, func(in Invocation) (int, os.Signal) {
 			return usage.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil

@@ -14,6 +14,7 @@ import (
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/stages/courtesy"
+	"sluice/stages/propose"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 )
@@ -66,6 +67,8 @@ type Config struct {
 	KeepAliveInterval, KeepAliveTimeout time.Duration
 	HandshakeTimeout                    time.Duration
 	ClientCertAuth                      bool // the certificate's common name is the user
+	// Shares returns the current admission rules, whose limits on reads the server enforces. nil: there are none.
+	Shares func() *propose.Shares
 	// StopOnDefrag is the feature gate StopGRPCServiceOnDefrag.
 	StopOnDefrag bool
 	// HealthNeedsLeader is --health-needs-leader: the gRPC health service says NOT_SERVING once this member has
@@ -102,6 +105,9 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	if c.Shares == nil {
+		c.Shares = func() *propose.Shares { return nil }
+	}
 	c.RequestBytesMax = cmp.Or(c.RequestBytesMax, 1536<<10)
 	c.TxnOpsMax = cmp.Or(c.TxnOpsMax, 128)
 	c.StreamsMax = cmp.Or(c.StreamsMax, 1<<32-1)

@@ -39,7 +39,7 @@ func (s *Server) identity(ctx context.Context) (auth.Identity, error) {
 	}
 	if who.User != "" {
 		if c := clientconn.FromContext(ctx); c != nil {
-			c.Meter.SetUser(who.User)
+			c.SetUser(who.User)
 		}
 	}
 	return who, err

@@ -129,6 +129,7 @@ func (k *keepAlives) single(ctx context.Context, id int64) error {
 	if err != nil {
 		return err
 	}
+	k.holdLease(k.ss.conn, id)
 	return k.send(r, k.ss.ServerStream.SendMsg)
 }
 
@@ -148,6 +149,7 @@ func (k *keepAlives) burst(ctx context.Context, ids []int64) (n int, err error) 
 	for i, ttl := range ttls {
 		r := renewed(header, ids[i], ttl)
 		k.trace(ctx, ids[i], r, nil)
+		k.holdLease(k.ss.conn, ids[i])
 		if err := k.send(r, k.queued.SendHeld); err != nil {
 			return i, err
 		}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/clientconn"
 	"sluice/server/rpc/internal/release"
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"
@@ -55,6 +56,7 @@ func (s *leaseServer) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (
 	if err != nil {
 		return nil, err
 	}
+	s.holdLease(clientconn.FromContext(ctx), r.ID)
 	out := res.Message.(*pb.LeaseGrantResponse)
 	out.Header = s.messageHeader(res.Revision)
 	return out, nil
@@ -76,7 +78,7 @@ func (s *leaseServer) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest)
 	return &pb.LeaseRevokeResponse{Header: s.messageHeader(res.Revision)}, nil
 }
 
-func (s *leaseServer) hasLease(id int64) bool {
+func (s *Server) hasLease(id int64) bool {
 	v := s.m.View()
 	defer v.Release()
 	_, ok := v.Leases.Get(id)

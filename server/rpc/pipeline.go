@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"maps"
+	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,10 +16,12 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/clientapi"
 	"sluice/server/h2"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/loads"
 	"sluice/server/internal/response"
 	"sluice/server/internal/serving"
 	"sluice/stages/apply/members"
@@ -111,11 +114,16 @@ func (s *Server) unary(
 		err = s.status(err)
 	}
 	received, sent := messageBytes(req), messageBytes(resp)
-	if conn := clientconn.FromContext(ctx); conn != nil {
-		conn.Meter.Count(1, received, sent)
-	}
 	s.sendAway(ctx, err)
-	s.finish(ctx, m, start, err, nil, nil)
+	took := s.finish(ctx, m, start, err, nil, nil)
+	load := loads.Load{Requests: 1, Received: float64(received), Sent: float64(sent)}
+	if !m.waits {
+		load.Seconds = took.Seconds()
+	}
+	if clientapi.IsWrite(path.Base(m.name)) {
+		load.Writes = 1
+	}
+	s.count(clientconn.FromContext(ctx), load)
 	traced.End(err, received+sent)
 	if err != nil {
 		return nil, err
@@ -124,8 +132,10 @@ func (s *Server) unary(
 }
 
 // finish counts a finished unary call and logs a slow one. c and r are those of a hot call.
-func (s *Server) finish(ctx context.Context, m *method, start time.Time, err error, c *call, r *response.Message) {
-	took := s.cfg.Now().Sub(start)
+func (s *Server) finish(
+	ctx context.Context, m *method, start time.Time, err error, c *call, r *response.Message,
+) (took time.Duration) {
+	took = s.cfg.Now().Sub(start)
 	m.meters.Sent.Add(1) // etcd counts an error as a message
 	m.meters.Handled(status.Code(err))
 	m.meters.Handling.Observe(took.Seconds())
@@ -135,6 +145,7 @@ func (s *Server) finish(ctx context.Context, m *method, start time.Time, err err
 	if took > s.WarnUnary() || s.logger.Core().Enabled(debugLevel) {
 		s.logStats(ctx, m, start, took, c, r)
 	}
+	return took
 }
 
 // hotHandler serves one decoded unary request.
@@ -155,9 +166,13 @@ func (s *Server) hotUnary(
 		if err := decode(c); err != nil {
 			return nil, err
 		}
-		start := s.cfg.Now()
 		m.meters.Started.Add(1)
 		m.meters.Received.Add(1)
+		if err := s.throttle(ctx, c); err != nil {
+			m.meters.Handled(status.Code(err))
+			return nil, err
+		}
+		start := s.cfg.Now()
 		if s.cfg.Tracer != nil {
 			c.told, c.trip.Asker = &c.trip, c
 			if held := calltrace.Begin(ctx, s.cfg.Tracer, m.name, c.told); held > 0 {
@@ -177,11 +192,8 @@ func (s *Server) hotUnary(
 			}
 			err = s.status(err)
 		}
-		if conn := clientconn.FromContext(ctx); conn != nil {
-			conn.Meter.Count(1, c.bytes, r.Len())
-		}
 		s.sendAway(ctx, err)
-		s.finish(ctx, m, start, err, c, r)
+		s.countCall(ctx, c, r.Len(), s.finish(ctx, m, start, err, c, r))
 		if c.told != nil {
 			calltrace.End(ctx, s.cfg.Tracer, c.told, err, c.bytes+r.Len())
 		}
@@ -204,7 +216,7 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	}
 	if err == nil {
 		counted := &countedStream{
-			ServerStream: ss, method: m, state: s.state, traced: traced, audited: audited,
+			ServerStream: ss, method: m, server: s, traced: traced, audited: audited,
 			conn: clientconn.FromContext(ss.Context()),
 		}
 		class := m.class
@@ -228,10 +240,12 @@ type countedStream struct {
 	grpc.ServerStream
 	ctx     context.Context
 	method  *method
-	state   *serving.State
+	server  *Server
 	conn    *clientconn.Conn // nil for one that is not ours
 	traced  *calltrace.Call  // nil without a tracer
 	audited *audit.Call      // nil without an audit log
+	ranged  bool             // it is a RangeStream, which is counted as one call at its end
+	sent    int              // bytes of a RangeStream
 }
 
 func (c *countedStream) Context() context.Context { return c.ctx }
@@ -242,8 +256,8 @@ func (c *countedStream) RecvMsg(m any) error {
 	if err == nil {
 		c.audited.Received(m)
 	}
-	if err == nil && c.conn != nil {
-		c.conn.Meter.Count(1, messageBytes(m), 0)
+	if err == nil && !c.ranged {
+		c.server.count(c.conn, loads.Load{Requests: 1, Received: float64(messageBytes(m))})
 	}
 	return err
 }
@@ -252,7 +266,7 @@ func (c *countedStream) SendMsg(m any) error { return c.send(m, c.ServerStream.S
 
 // send sends m by a method of the transport's stream.
 func (c *countedStream) send(m any, by func(any) error) error {
-	if err := c.state.Withheld(c.method.class); err != nil {
+	if err := c.server.state.Withheld(c.method.class); err != nil {
 		if r, ok := m.(*response.Message); ok {
 			r.Free()
 		}
@@ -261,8 +275,10 @@ func (c *countedStream) send(m any, by func(any) error) error {
 	n := messageBytes(m) // before it is sent: it may be used again after that
 	err := by(m)
 	c.method.meters.Sent.Add(1)
-	if err == nil && c.conn != nil {
-		c.conn.Meter.Count(0, 0, n)
+	if err == nil && c.ranged {
+		c.sent += n
+	} else if err == nil {
+		c.server.count(c.conn, loads.Load{Sent: float64(n)})
 	}
 	return err
 }

@@ -99,13 +99,16 @@ func (s *Server) readAnswer(
 	if err != nil {
 		return nil, err
 	}
+	if trip != nil {
+		trip.User = who.User
+	}
 	if err := rd.check(v, who); err != nil {
 		caller.LogDenial(s.logger, v.Auth, who, rd.key(), err)
 		v.Release()
 		return nil, err
 	}
 	if trip != nil {
-		trip.User, trip.Revision = who.User, v.KV.Revision()
+		trip.Revision = v.KV.Revision()
 	}
 	a := response.NewBuilder(s.cfg.Buffers, 0)
 	a.AppendHeader(s.header(v.KV.Revision()))
@@ -217,14 +220,20 @@ type rangeStream struct {
 func (s *Server) serveRangeStream(ss grpc.ServerStream) error {
 	c := &call{kind: callRange, chunks: true}
 	defer c.reset() // also when what follows the first message is wrong
+	counted := ss.(*countedStream)
+	counted.ranged = true
 	if err := ss.RecvMsg(c); err != nil {
 		return err
 	}
+	if err := s.throttle(ss.Context(), c); err != nil {
+		return err
+	}
+	defer func(start time.Time) { s.countCall(ss.Context(), c, counted.sent, s.cfg.Now().Sub(start)) }(s.cfg.Now())
 	if s.cfg.Tracer == nil {
 		return s.streamRange(ss, c)
 	}
 	c.told = &c.trip
-	ss.(*countedStream).traced.Request(c.told, c, tracing.Clock())
+	counted.traced.Request(c.told, c, tracing.Clock())
 	err := s.status(s.streamRange(ss, c))
 	calltrace.End(ss.Context(), s.cfg.Tracer, c.told, err, c.bytes+int(c.told.Bytes))
 	return err

@@ -22,8 +22,9 @@ func (s *Server) newTransport() *transport.Server {
 	return transport.New(transport.Config{
 		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream, Audit: s.audit,
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
-		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready, ConnState: cfg.ConnState,
-		Incoming: s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),
+		Buffers: cfg.Buffers, Tracker: clientconn.NewTracker(), Logger: s.logger, Ready: cfg.Ready,
+		ConnState: cfg.ConnState,
+		Incoming:  s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),
 		Refused: calltrace.Refused(cfg.Tracer), AwaitLeader: s.state.AwaitLeader,
 		Tracer: cfg.Tracer, Handshake: cfg.Handshake,
 
@@ -45,13 +46,16 @@ func (s *Server) Serve(ctx context.Context, endpoints []*transport.Endpoint, han
 	s.state.Start(ctx)
 	s.watches.Start(ctx)
 	go s.budget.Run(ctx, s.abortStalled)
-	go s.loads.Run(ctx)
+	go s.loads.Run(ctx, s.hasLease)
 	return s.transport.Serve(ctx, endpoints, handler)
 }
 
 // Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It serves open-ended
 // calls, such as watches, only for as long as it waits for others, and then closes their connections.
-func (s *Server) Shutdown(ctx context.Context) { s.transport.Shutdown(ctx) }
+func (s *Server) Shutdown(ctx context.Context) {
+	s.stopping.Store(true)
+	s.transport.Shutdown(ctx)
+}
 
 // DialMemory opens an in-process connection for plaintext gRPC. It blocks until Serve accepts it.
 func (s *Server) DialMemory(ctx context.Context) (net.Conn, error) {

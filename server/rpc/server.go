@@ -16,12 +16,13 @@ import (
 
 	"sluice/internal/gates"
 	"sluice/server/internal/audit"
-	"sluice/server/internal/clientconn"
+	"sluice/server/internal/loads"
 	"sluice/server/internal/response"
 	"sluice/server/internal/serving"
 	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/concurrency"
+	"sluice/server/rpc/internal/readlimit"
 	"sluice/server/rpc/internal/release"
 	"sluice/server/rpc/internal/watchsend"
 	"sluice/server/rpc/internal/writebudget"
@@ -44,7 +45,7 @@ type Server struct {
 	methods   map[string]*method
 	meters    *meters
 	clients   clientVersions
-	loads     *clientconn.Tracker
+	loads     *loads.Tracker
 	state     *serving.State
 	hashing   *hashQueue
 	releases  release.Gate
@@ -52,6 +53,8 @@ type Server struct {
 	transport *transport.Server
 	audit     *audit.Calls // nil without an audit log
 
+	stopping       atomic.Bool // Shutdown sets it
+	readLimits     readlimit.Limiter
 	calls          sync.Pool // of *call
 	warnings       warnings
 	localTokens    *auth.SimpleTokens     // see authenticateLocally
@@ -67,7 +70,7 @@ func New(cfg Config, m Member) *Server {
 		writes:  writebudget.New(cfg.ResponseBytesMax, cfg.ReadStall, cfg.RequestTimeout, m, cfg.Buffers),
 		hashing: newHashQueue(max(1, runtime.GOMAXPROCS(0)/2)),
 		methods: make(map[string]*method),
-		loads:   clientconn.NewTracker(),
+		loads:   loads.NewTracker(),
 	}
 	s.codec = &codec{pool: cfg.Buffers, received: cfg.Metrics.ClientReceivedBytes, sent: cfg.Metrics.ClientSentBytes}
 	s.localTokens = auth.NewSimpleTokens(localTokenTTL, cfg.Now)
@@ -81,6 +84,8 @@ func New(cfg Config, m Member) *Server {
 	cfg.Metrics.AddTurns("read-budget", s.budget.Queue)
 	cfg.Metrics.AddTurns("write-responses", s.writes.Queue)
 	cfg.Metrics.AddGate(gates.ReadBudget, s.budget.GateStats)
+	s.readLimits.Shares = s.readRules
+	cfg.Metrics.AddGate(gates.ReadLimit, s.readLimits.Gate.Stats)
 	cfg.Metrics.AddGate(gates.WriteResponses, s.writes.GateStats)
 	cfg.Metrics.AddGate(gates.PasswordSlots, s.hashing.gate.Stats)
 	s.clients.requests = cfg.Metrics.ClientRequests
@@ -92,7 +97,7 @@ func New(cfg Config, m Member) *Server {
 	fenced := func() error { return s.state.Withheld(serving.Read) }
 	s.watches = watchsend.New(watchsend.Config{
 		Open: m.OpenWatch, Header: s.header, Fenced: fenced, Auth: s.authTable, Recheck: cfg.RecheckWatches,
-		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Tracer: cfg.Tracer, Logger: s.logger, Now: cfg.Now,
+		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Tracer: cfg.Tracer, Logger: s.logger, Now: cfg.Now, Loads: s.loads,
 	})
 	s.audit = cfg.Audit.Calls(s.identifyForAudit)
 	s.transport = s.newTransport()

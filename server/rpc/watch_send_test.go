@@ -150,7 +150,9 @@ func (h *holdingStream) Flush() {
 
 func (s *Server) serveFake(ss grpc.ServerStream) (ended chan error) {
 	ended = make(chan error, 1)
-	counted := &countedStream{ServerStream: ss, ctx: ss.Context(), method: s.called("/etcdserverpb.Watch/Watch")}
+	counted := &countedStream{
+		ServerStream: ss, ctx: ss.Context(), server: s, method: s.called("/etcdserverpb.Watch/Watch"),
+	}
 	go func() { ended <- s.serveWatch(counted) }()
 	return ended
 }

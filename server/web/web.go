@@ -122,7 +122,8 @@ func (w *Web) Metrics() http.Handler {
 func beside(own, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
-		case statuspage.PagePath, statuspage.JSONPath, statuspage.RunbooksPath:
+		case statuspage.PagePath, statuspage.JSONPath, statuspage.RunbooksPath, statuspage.TopPath,
+			statuspage.IncidentsPath:
 			if own != nil {
 				own.ServeHTTP(rw, r)
 				return

@@ -6,6 +6,8 @@ import (
 	"math"
 
 	"go.uber.org/zap"
+
+	"sluice/internal/event"
 )
 
 // install replaces the whole state by the database of a received snapshot. What was written and not yet durable
@@ -49,6 +51,7 @@ func (s *Stage) install(ctx context.Context, m Install) error {
 		return err
 	}
 	s.cfg.Out.Acknowledge(Ack{Batches: 1, Index: index})
-	s.log.Info("applied snapshot", zap.Uint64("incoming-leader-snapshot-index", index))
+	s.log.Info("applied snapshot", zap.Uint64("incoming-leader-snapshot-index", index),
+		event.Field(event.Job, "{member} installed a snapshot from the leader."))
 	return nil
 }

@@ -22,6 +22,8 @@ type Share struct {
 	RequestsPerSecond int64 // on average over a second
 	BytesPerSecond    int64 // of encoded requests; one larger request passes when nothing has for a second
 	WaitingMax        int64 // requests that wait for a result
+	// ReadBytesPerSecond limits the responses to reads. The stage stores it for its caller to enforce.
+	ReadBytesPerSecond int64
 	// BytesMax and KeysMax are a quota on the live keys under Prefix. The stage stores them for its caller to enforce.
 	BytesMax, KeysMax int64
 	WarnOnly          bool // a write that exceeds the quota is reported, but not refused
@@ -30,9 +32,10 @@ type Share struct {
 // HasQuota reports whether the rule limits the size of its prefix.
 func (s *Share) HasQuota() bool { return s.BytesMax > 0 || s.KeysMax > 0 }
 
-// onlyQuota reports whether the rule has a quota and no other option. Such a rule does not hide later ones.
-func (s *Share) onlyQuota() bool {
-	return s.HasQuota() && s.Weight == 0 && s.RequestsPerSecond == 0 && s.BytesPerSecond == 0 && s.WaitingMax == 0
+// Regulates reports whether the rule has a weight or a limit on the rate of writes. Of such rules, only the first match
+// applies.
+func (s *Share) Regulates() bool {
+	return s.Weight > 0 || s.RequestsPerSecond > 0 || s.BytesPerSecond > 0 || s.WaitingMax > 0
 }
 
 // Name is how the rule's requests are told apart from others.
@@ -51,7 +54,7 @@ const ShareRoom = 64
 type Shares struct {
 	// Fixed at NewShares.
 	list   []Share
-	rules  []*share // without those that have only a quota
+	rules  []*share // without those that have only a quota or a limit on reads
 	quotas bool
 }
 
@@ -76,7 +79,7 @@ func NewShares(list []Share, before *Shares) *Shares {
 	s := &Shares{list: slices.Clone(list)}
 	for _, x := range list {
 		s.quotas = s.quotas || x.HasQuota()
-		if x.onlyQuota() {
+		if !x.Regulates() && (x.HasQuota() || x.ReadBytesPerSecond > 0) {
 			continue
 		}
 		rule := &share{Share: x, name: x.Name(), used: new(usage)}

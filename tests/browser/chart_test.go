@@ -47,16 +47,10 @@ func TestChartKeepsABoundedHistoryOfAllCalls(t *testing.T) {
 	check("a restarted member", `cluster = structuredClone(cluster);
 		cluster.members[0].figures.latencies.fill(0); poll(11, 100);`+latest, "~1.5 ms, ~2.0 ms")
 	check("the line has a gap", `String(document.querySelector("#chart .p99").getAttribute("d").match(/M/g))`, "M,M")
-	check("a lasting finding has one mark", `cluster.findings = [{ kind: "slow", level: "warn", text: "Slow." }];
-		poll(11, 0); poll(11, 0); cluster.term++; poll(11, 0);
-		timeline.marks.map((m) => m.text).join(" ")`, "Slow. Election: m1 leads in term 4.")
-	check("after an hour", `const draw = drawChart; drawChart = () => {};
-		for (let i = 0; i < 3600; i++) { cluster.findings[0].member = "m" + i; poll(11, 1); }
-		draw();
-		const { points, marks, opened, findings } = timeline;
-		String([points.length <= POINTS_MAX, points[0].from === opened, points.at(-1).to === clock,
-			points.flatMap((p) => p.counts).reduce((a, b) => a + b), findings.size < 20,
-			document.querySelectorAll("#chart .mark").length, marks[0].kind])`, "true,true,true,3900,true,60,election")
+	check("only the last minutes are kept", `for (let i = 0; i < 1000; i++) poll(11, 1); String(timeline.live.length)`, "300")
+	check("the history comes before them", `const at = new Date(clock - clock % 60000 - 20 * 60000).toISOString();
+		past.history = { step_s: 60, points: [{ at, p50_us: 1, p99_us: 2 }], events: [{ at, kind: "job", text: "Done." }] };
+		poll(11, 1); String([timeline.from === Date.parse(at), document.querySelectorAll("#chart .mark").length])`, "true,1")
 }
 
 func TestBannerFoldsOnlyFurtherDelays(t *testing.T) {

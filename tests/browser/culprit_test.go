@@ -46,12 +46,16 @@ func TestPageNamesAnExpensiveClientAndItsKeysOnlyWhereItMay(t *testing.T) {
 	if n := eval[int](t, b, `document.querySelectorAll("#advice img").length`); n != 0 {
 		t.Error("a key name became an element")
 	}
-	for _, url := range []string{metricsURL, c.Members[1].Client} {
-		b = open(t, url+"/pipeline")
-		awaitText(t, b, "#advice-evidence", `Txn calls from .* ask m1 itself`)
-		text := eval[string](t, b, `document.querySelector("#advice").textContent`)
-		if strings.Contains(text, "private") {
-			t.Errorf("%s shows a key name:\n%s", url, text)
-		}
+	b = open(t, c.Members[1].Client+"/pipeline")
+	awaitText(t, b, "#advice-evidence", `for the prefix "`+prefix+`"`)
+
+	b = open(t, metricsURL+"/pipeline")
+	awaitText(t, b, "#advice-evidence", `Txn calls from .* ask m1 itself`)
+	click(t, b, "#incidents button")
+	awaitText(t, b, "#minute-top", `127\.0\.0\.1`)
+	b.view(t, "requests")
+	awaitText(t, b, "#clients-note", `Key prefixes need`)
+	if text := eval[string](t, b, `byID("main").textContent`); strings.Contains(text, "private") {
+		t.Errorf("the metrics URL shows a key name:\n%s", text)
 	}
 }

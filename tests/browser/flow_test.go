@@ -62,14 +62,14 @@ func TestFlowShowsWhereTheTimeGoes(t *testing.T) {
 	}
 	mustAwait(t, b, `document.querySelector("#map [data-stage=persist]").dataset.level !== "ok"`)
 	awaitLongest(t, b, "persist", `^fsync\s+on m3`)
-	mustAwait(t, b, `document.querySelector("#chart .mark:is([data-kind=warn], [data-kind=bad])") !== null`)
+	mustAwait(t, b, `document.querySelector("#chart .band:is([data-kind=warn], [data-kind=bad])") !== null`)
 	firstScreen(t, b, "flow-disk")
 
 	for _, delay := range delays {
 		delay(0)
 	}
 	l.first.Kill()
-	mustAwait(t, b, `/Election: m[23] leads/.test(document.querySelector("#chart").textContent)`)
+	mustAwait(t, b, `/m[23] became the leader in term \d+, because m1 had stopped/.test(document.querySelector("#chart").textContent)`)
 	awaitText(t, b, "#steps-note", `Calls to m1 are not counted`)
 	awaitText(t, b, "#slow-count", `\+ slow$`)
 	firstScreen(t, b, "flow-election")

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"sluice/internal/event"
 	"sluice/internal/meter"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
@@ -158,7 +159,8 @@ func (w *Worker) step(ctx context.Context) {
 	w.core.succeeded(began, time.Now())
 	w.announce(saved.taken)
 	w.env.Log.Info("saved a scheduled backup", zap.String("path", w.dir.join(saved.name())),
-		zap.Int64("revision", saved.revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)))
+		zap.Int64("revision", saved.revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)),
+		event.Field(event.Job, "{member} saved a backup in %v.", time.Since(began).Round(time.Millisecond)))
 	w.prune(saved)
 }
 

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	finding "sluice/internal/condition"
+	"sluice/internal/event"
 	"sluice/internal/periodic"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
@@ -187,13 +188,14 @@ func (c *Controller) fitSuccessors(backlog bool) (ids []uint64) {
 func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	const message = "transferring leadership because this member is slow"
 	log := c.env.Log.With(zap.String("local-member-id", text.Hex(c.env.ID)), zap.Duration("quorum-delay", m.ours))
+	why := event.Field(event.Handover, "{member} hands over its leadership because it is slow.")
 	var err error
 	if m.backlog > 0 {
-		log.Warn(message, zap.Duration("commit-delay", m.backlog))
+		log.Warn(message, zap.Duration("commit-delay", m.backlog), why)
 		m.to, err = c.resign(ctx, term, m.pause)
 	} else {
 		log = log.With(zap.String("transferee-member-id", text.Hex(m.to)))
-		log.Warn(message, zap.Duration("transferee-quorum-delay", m.theirs))
+		log.Warn(message, zap.Duration("transferee-quorum-delay", m.theirs), why)
 		err = c.transfer(ctx, term, m.to) // a slow member may learn late that its transfer has succeeded
 	}
 	now := time.Now()

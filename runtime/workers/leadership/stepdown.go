@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/event"
 	"sluice/internal/text"
 	"sluice/runtime/workers/worker"
 )
@@ -25,13 +26,19 @@ const (
 type reason struct {
 	label   string // in the metric
 	message string
+	clause  string    // in the event
 	worst   condition // of the successor
 }
 
 var (
-	becauseFenced = reason{"fenced", "transferring leadership because this member is fenced", criticalSpace}
-	becauseFull   = reason{"space", "transferring leadership because this member's volume is nearly full", slowDisk}
-	becauseSlow   = reason{"disk", "leadership is handed over because of the disk", lowSpace}
+	becauseFenced = reason{
+		"fenced", "transferring leadership because this member is fenced", "it is fenced", criticalSpace,
+	}
+	becauseFull = reason{
+		"space", "transferring leadership because this member's volume is nearly full", "its volume is nearly full",
+		slowDisk,
+	}
+	becauseSlow = reason{"disk", "leadership is handed over because of the disk", "of its disk", lowSpace}
 )
 
 // stepDown is the state of RunStepDown.
@@ -115,7 +122,7 @@ func (s *stepDown) attempt(ctx context.Context, term uint64, why reason, index u
 	}
 	log := s.env.Log.With(
 		zap.String("local-member-id", text.Hex(s.env.ID)), zap.String("transferee-member-id", text.Hex(next.id)))
-	log.Warn(why.message)
+	log.Warn(why.message, event.Field(event.Handover, "{member} hands over its leadership because %s.", why.clause))
 	err := s.transferOnce(ctx, term, next.id)
 	if err == nil {
 		s.failures = 0

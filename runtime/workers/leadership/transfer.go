@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/event"
 	"sluice/internal/text"
 )
 
@@ -28,6 +29,8 @@ func (c *Controller) MoveLeader(ctx context.Context, target uint64) error {
 	if err := c.transfer(ctx, term, target); err != nil {
 		return err
 	}
+	c.env.Log.Info("moved the leadership as a client has asked", zap.String("transferee-member-id", text.Hex(target)),
+		event.Field(event.Handover, "{member} handed over its leadership because a client asked for that."))
 	c.announceChoice(ctx)
 	return nil
 }

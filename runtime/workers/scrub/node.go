@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/event"
 	"sluice/internal/progress"
 	"sluice/internal/text"
 	"sluice/internal/version"
@@ -247,7 +248,8 @@ func (n *Node) record(out effects) {
 		n.cfg.Metrics.Passes.Add(1)
 		status := n.core.status
 		n.log.Info("finished a scrub pass", zap.String("kind", out.passed),
-			zap.Duration("took", status.cleanPassAt.Sub(status.cleanPassBegan)))
+			zap.Duration("took", status.cleanPassAt.Sub(status.cleanPassBegan)),
+			event.Field(event.Job, "{member} finished a scrub pass."))
 	}
 }
 

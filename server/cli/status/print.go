@@ -2,16 +2,12 @@ package status
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
-	"unicode"
-	"unicode/utf16"
 
 	"sluice/internal/calls"
 	"sluice/internal/clientapi"
@@ -21,28 +17,6 @@ import (
 	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
 )
-
-// jsonText encodes c. It also escapes the control characters above ASCII, which encoding/json leaves as they are.
-func jsonText(c *statuspage.Cluster, indent bool) (string, error) {
-	var plain, out strings.Builder
-	encoder := json.NewEncoder(&plain)
-	if indent {
-		encoder.SetIndent("", "  ")
-	}
-	if err := encoder.Encode(c); err != nil {
-		return "", err
-	}
-	for _, r := range plain.String() {
-		if r == '\n' || unicode.IsPrint(r) {
-			out.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&out, `\u%04x`, unit)
-		}
-	}
-	return out.String(), nil
-}
 
 // clusterText prints the findings last, so that they stay on the screen.
 func clusterText(c *statuspage.Cluster) string {
@@ -91,7 +65,7 @@ func memberTable(c *statuspage.Cluster, members []statuspage.Member) string {
 		}
 		rows = append(rows, []string{name(m), m.ID, role(c, m), state(m), version, applied, uptime})
 	}
-	return table(rows)
+	return text.Table(rows)
 }
 
 func role(c *statuspage.Cluster, m statuspage.Member) string {
@@ -135,7 +109,7 @@ func databaseTable(members []statuspage.Member) string {
 			capacity.TimeLeft(), string(capacity.Compaction),
 		})
 	}
-	return table(rows)
+	return text.Table(rows)
 }
 
 // latencyTable shows the slowest kind of write and the WAL's syncs over the last ten seconds. It is empty without any.
@@ -167,7 +141,7 @@ func latencyTable(members []statuspage.Member) string {
 	if !measured {
 		return ""
 	}
-	return table(rows)
+	return text.Table(rows)
 }
 
 // estimate formats a percentile, which is accurate only to a factor of two.
@@ -199,7 +173,7 @@ func quotaTable(c *statuspage.Cluster) string {
 		}
 		rows = append(rows, []string{strconv.Itoa(q.Rule), q.Prefix, keys, size, effect})
 	}
-	return table(rows)
+	return text.Table(rows)
 }
 
 // tracesText says what share of its traces each member has exported, unless a finding does. Their numbers can differ,
@@ -220,18 +194,21 @@ func tracesText(members []statuspage.Member, found []findings.Finding) (out stri
 	return out
 }
 
+func findingText(f findings.Finding) string {
+	out := paragraph(label(f.Level), "  ", f.Text)
+	if f.Runbook != "" {
+		out += paragraph("  See ", "  ", f.Runbook)
+	}
+	for _, command := range f.Commands { // never wrapped
+		out += "    " + text.Printable(command) + "\n"
+	}
+	return out
+}
+
 func findingsText(c *statuspage.Cluster) string {
-	labels := map[condition.Level]string{condition.Info: "NOTICE: ", condition.Warn: "WARNING: "}
 	var blocks []string
 	for _, f := range slices.Concat(c.Notices, c.Findings) {
-		out := paragraph(cmp.Or(labels[f.Level], "PROBLEM: "), "  ", f.Text)
-		if f.Runbook != "" {
-			out += paragraph("  See ", "  ", f.Runbook)
-		}
-		for _, command := range f.Commands { // never wrapped
-			out += "    " + text.Printable(command) + "\n"
-		}
-		blocks = append(blocks, out)
+		blocks = append(blocks, findingText(f))
 	}
 	if len(c.Findings) == 0 {
 		blocks = append(blocks, paragraph("OK: ", "  ", c.Summary))
@@ -250,18 +227,4 @@ func name(m statuspage.Member) string { return cmp.Or(m.Name, m.ID) }
 
 func paragraph(first, indent, words string) string {
 	return text.Wrap(first, indent, text.Printable(words))
-}
-
-// table aligns the cells of rows. An empty cell is shown as a dash.
-func table(rows [][]string) string {
-	var out strings.Builder
-	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
-	for _, row := range rows {
-		for i, cell := range row {
-			row[i] = text.Printable(cmp.Or(cell, "-"))
-		}
-		_, _ = fmt.Fprintln(w, strings.Join(row, "\t")) // a strings.Builder does not fail
-	}
-	_ = w.Flush()
-	return out.String()
 }

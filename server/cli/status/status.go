@@ -16,6 +16,7 @@ import (
 
 	"sluice/internal/help"
 	"sluice/internal/sleep"
+	"sluice/internal/text"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
@@ -42,18 +43,23 @@ var helpPage = help.Page{
 Shows what needs attention in a cluster, and each member's state and database, as one member sees
 them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if nothing
 needs attention, 1 if something does, and 2 for a usage error. Notices and most differences in
-settings are shown, but leave the status at 0.
+settings are shown, but leave the status at 0. With --since or --at, it is 1 for an incident.
 
   sluice status --data-dir /var/lib/etcd
-  sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch`,
+  sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch
+  sluice status --since 2h
+  sluice status --at 14:05`,
 	Flags: []help.Flag{
 		{Name: "watch", Help: "refresh every two seconds until interrupted; -o json prints a line each time"},
+		{Name: "since", Value: "TIME", Help: "list the incidents and events since then, such as 2h, 7d or 14:05"},
+		{Name: "at", Value: "TIME", Help: "show the status and the advice of that minute, in the local zone"},
 	},
 }
 
 type options struct {
 	adminclient.Flags
-	watch bool
+	watch     bool
+	since, at time.Time // zero unless the history is asked for
 }
 
 // Run runs the command and returns its exit status. args are those after the verb.
@@ -63,6 +69,14 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	if errors.Is(err, flag.ErrHelp) {
 		adminclient.WriteHelp(stdout, helpPage, err)
 		return 0
+	}
+	if err == nil && (!o.since.IsZero() || !o.at.IsZero()) {
+		healthy, err := o.showPast(ctx, stdout, stderr)
+		if err != nil {
+			_, _ = fmt.Fprintf(stderr, "sluice status: %v\n", err)
+			return adminclient.ExitStatus(err)
+		}
+		return map[bool]int{false: exitAttention}[healthy]
 	}
 	var from *source
 	if err == nil {
@@ -91,7 +105,16 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 func parse(args, environ []string) (o options, err error) {
 	fs := flag.NewFlagSet(Verb, flag.ContinueOnError)
 	fs.BoolVar(&o.watch, "watch", false, "")
+	for name, at := range map[string]*time.Time{"since": &o.since, "at": &o.at} {
+		fs.Func(name, "", func(value string) (err error) {
+			*at, err = parsePast(value, time.Now())
+			return err
+		})
+	}
 	rest, err := o.Parse(fs, args, environ)
+	if since, at := !o.since.IsZero(), !o.at.IsZero(); err == nil && (since && at || o.watch && (since || at)) {
+		err = errors.New("give only one of --watch, --since and --at")
+	}
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("unexpected argument %q", rest[0])
 	}
@@ -133,19 +156,19 @@ func (o *options) show(ctx context.Context, from *source, out io.Writer) (health
 }
 
 func (o *options) print(out io.Writer, c *statuspage.Cluster) (err error) {
-	var text string
+	var screen string
 	switch file, isFile := out.(*os.File); {
 	case o.Output == "json":
-		if text, err = jsonText(c, !o.watch); err != nil {
+		if screen, err = text.JSON(c, !o.watch); err != nil {
 			return err
 		}
 	case !o.watch:
-		text = clusterText(c)
+		screen = clusterText(c)
 	case isFile && term.IsTerminal(int(file.Fd())):
-		text = clearScreen + clusterText(c)
+		screen = clearScreen + clusterText(c)
 	default:
-		text = clusterText(c) + "\n"
+		screen = clusterText(c) + "\n"
 	}
-	_, err = io.WriteString(out, text)
+	_, err = io.WriteString(out, screen)
 	return err
 }

@@ -77,8 +77,16 @@ type Advice struct {
 	// not report it.
 	Concern Concern `json:"concern,omitempty"`
 
+	// Client is set if one client's calls are the cause, as in "the user app at 10.0.0.9". Prefix is that of its keys, if
+	// it is known and may be shown.
+	Client string `json:"client,omitempty"`
+	Prefix string `json:"prefix,omitempty"`
+	// Undo takes back the change of Command.
+	Undo string `json:"undo,omitempty"`
+
 	named            []namedMember // for the findings, which have only IDs
 	rare             bool          // see diagnosis
+	current          string        // the value of Setting
 	rule             string        // an admission rule to set
 	moveFrom, moveTo string        // the leader's client URL, and the ID of a better leader
 }
@@ -151,6 +159,9 @@ func Advise(members []Member, hasLeader bool) Advice {
 	}
 	a := d.write()
 	a.Seconds = c.seconds
+	if len(a.Members) > 0 {
+		a.current = c.member(a.Members[0]).Settings[a.Setting]
+	}
 	for _, m := range members {
 		a.named = append(a.named, namedMember{m.ID, m.Name})
 	}

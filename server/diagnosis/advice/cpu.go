@@ -3,6 +3,8 @@ package advice
 import (
 	"cmp"
 	"fmt"
+	"math"
+	"strconv"
 
 	"sluice/internal/calls"
 	"sluice/internal/text"
@@ -58,9 +60,10 @@ func (c *cluster) describeCPU(d *diagnosis, s suspect, m Member) {
 		d.cure = "Attach fewer keys to one lease."
 	case use == expensiveCalls:
 		d.setAge(worker.Work.Age, s.slow.Longest())
-		worker.Work.User = "" // the evidence has it
 		d.fact = stating("expensive %s to %s %s the limit", describeWork(worker.Work), worker.Name, are)
 		d.cure = "Split that client's ranges and transactions, or let it send fewer."
+		d.client, d.prefix = describeClient(worker.Work), worker.Work.Prefix
+		limitReader(d, worker.Work)
 	case verdict == tracing.VerdictThrottled:
 		state, d.cure = "throttled by its cgroup", "Raise the container's CPU limit."
 	case verdict == tracing.VerdictGC:
@@ -97,7 +100,9 @@ func (c *cluster) heaviestWork() (_ Member, expensive bool) {
 		m.Work = calls.Work{}
 		return m, false
 	}
-	return m, seconds >= 2*feltSeconds*m.Work.Count
+	const readerCoreShare = 0.3 // from which the size of a reader's calls does not matter
+	busyReader := m.Work.Read > 0 && seconds >= readerCoreShare*max(m.Work.First-m.Work.Age, endedAfter)
+	return m, busyReader || seconds >= 2*feltSeconds*m.Work.Count
 }
 
 // noteWork adds the result of heaviestWork to the evidence, and returns its member.
@@ -121,7 +126,26 @@ func (c *cluster) noteWork(d *diagnosis) Member {
 	return m
 }
 
+// limitReader adds a rule that leaves a reader a tenth of its rate, but lets one of its responses pass in two seconds.
+func limitReader(d *diagnosis, w calls.Work) {
+	const keptShare, responseSecondsMax = 0.1, 2
+	subject, effect := "user="+strconv.Quote(w.User), "its reads"
+	if w.User == "" {
+		subject, effect = "prefix="+w.Prefix, "all reads of that prefix"
+	}
+	if w.Read == 0 || w.User == "" && (w.Prefix == "" || w.Prefix == `""`) {
+		return
+	}
+	rate := max(keptShare*w.Read/max(w.First-w.Age, 1), w.Read/w.Count/responseSecondsMax)
+	d.rule = fmt.Sprintf("%s:read-bytes-per-second=%.0fKiB", subject, math.Ceil(rate/1024))
+	d.cure += " Until then, a rate limit would protect the other clients, by delaying " + effect + "."
+}
+
 func describeWork(w calls.Work) string {
+	return text.Printable(w.Method) + " calls from " + describeClient(w)
+}
+
+func describeClient(w calls.Work) string {
 	from := cmp.Or(w.Client, "a local client")
 	if from == "pipe" { // the gateway's connection
 		from = "an HTTP client"
@@ -129,5 +153,5 @@ func describeWork(w calls.Work) string {
 	if w.User != "" {
 		from = "the user " + w.User + " at " + from
 	}
-	return text.Printable(w.Method + " calls from " + from)
+	return text.Printable(from)
 }

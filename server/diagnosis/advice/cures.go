@@ -201,7 +201,8 @@ func describeFlood(d *diagnosis, m Member) {
 	d.note("If these writes are your main load, do not limit them: add capacity instead.")
 	if m.User == "" {
 		if m.Host != "" {
-			d.note("Most of them come from %s.", text.Printable(m.Host))
+			d.client = text.Printable(m.Host)
+			d.note("Most of them come from %s.", d.client)
 		}
 		d.fact = stating("a flood of writes to %s %s down other connections",
 			text.List(d.members), verb{"slows", "slowed"})
@@ -209,6 +210,7 @@ func describeFlood(d *diagnosis, m Member) {
 			limit + "."
 		return
 	}
+	d.client = "the user " + text.Printable(m.User)
 	d.fact = stating("the user %s %s %s with writes",
 		text.Printable(m.User), verb{"floods", "flooded"}, text.List(d.members))
 	d.cure = "A rate limit would protect the other clients, by rejecting most of these writes."

@@ -24,6 +24,7 @@ type diagnosis struct {
 	evidence []string
 	culprit  string // the line of evidence about the most expensive calls
 
+	client, prefix       string // see Advice
 	setting, recommended string
 	rule                 string // an admission rule to set
 	moveFrom, moveTo     string // the leader's client URL, and the ID of a better leader
@@ -94,6 +95,7 @@ func (d diagnosis) write() Advice {
 		Bottleneck: d.kind, Headline: headline, Summary: strings.TrimSpace(headline + " " + d.cure),
 		Evidence: append([]string{}, d.evidence...), Culprit: d.culprit, Members: d.members, Unsure: d.unsure,
 		Ended: d.age, Setting: d.setting, Recommended: d.recommended, Concern: d.concern,
+		Client: d.client, Prefix: d.prefix,
 		rare: d.rare, rule: d.rule, moveFrom: d.moveFrom, moveTo: d.moveTo,
 	}
 }

@@ -32,7 +32,7 @@ var requestGates = []struct {
 var notedGates = []string{
 	"pending-requests", "membership-change", "membership-sync", "replicate-intake-bytes", "replicate-peers-bytes",
 	"follower-window", "batch-persist-linger", "mailbox-backend", "batch-backend", "raft-unsynced-bytes", pacer.Gate,
-	gates.SealedBuffers,
+	gates.SealedBuffers, gates.ReadLimit,
 }
 
 // admitted returns the cluster without the time that requests queue in the transport. That queue grows behind any

@@ -6,6 +6,7 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/cause"
+	"sluice/internal/gates"
 	"sluice/internal/pacer"
 	"sluice/tracing"
 )
@@ -66,6 +67,9 @@ func (m Meters) Sub(earlier Meters) Meters {
 	d.Calls = m.Calls.Since(earlier.Calls)
 	return d
 }
+
+// Add returns the counters of two intervals together.
+func (m Meters) Add(other Meters) Meters { return m.add(other, 1) }
 
 // add returns m + sign*o. No counter falls below zero: the mailboxes of a removed peer take their counts with them.
 func (m Meters) add(o Meters, sign float64) Meters {
@@ -187,9 +191,14 @@ func (m Meters) load() Timing {
 // held reports whether any gate was closed for more than a moment. Waiting by choice does not count.
 func (m Meters) held() bool {
 	for name, g := range m.Gates {
-		if name != pacer.Gate && name != "batch-persist-linger" && g.Closed > quietShare*m.Seconds {
+		if !ClosesByChoice(name) && g.Closed > quietShare*m.Seconds {
 			return true
 		}
 	}
 	return false
+}
+
+// ClosesByChoice reports whether waiting at a gate is intended.
+func ClosesByChoice(gate string) bool {
+	return gate == pacer.Gate || gate == gates.ReadLimit || gate == "batch-persist-linger"
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"sluice/internal/text"
@@ -11,19 +12,30 @@ import (
 
 // WithCommand returns a with the command that makes its change, if it has one. flags select the members.
 func (a Advice) WithCommand(flags []string) Advice {
-	a.Command, a.Steps, a.Keep = "", nil, ""
+	a.Command, a.Steps, a.Keep, a.Undo = "", nil, "", ""
 	switch {
 	case a.moveTo != "":
 		a.Command = etcdctlVariables(a.moveFrom, flags) + " etcdctl move-leader " + text.Quote(a.moveTo)
 		a.Keep = "Add etcdctl's certificates or root's password if it needs them. An election can move the leader again."
 	case a.rule != "":
 		a.Command, a.Keep = Command(flags, "--set-rule", a.rule), "To keep the rule across restarts, add --save."
+		a.Undo = Command(flags, "--remove-rule", ruleSubject(a.rule))
 	case a.Recommended != "":
 		a.Command = Command(flags, a.Setting+"="+a.Recommended)
 		a.Keep = fmt.Sprintf("To keep the value across restarts, add --save, or set ETCD_%s=%s.",
 			strings.ToUpper(strings.ReplaceAll(a.Setting, "-", "_")), a.Recommended)
+		if a.current != "" {
+			a.Undo = Command(flags, a.Setting+"="+a.current)
+		}
 	}
 	return a
+}
+
+// ruleSubject returns a rule without its options, and its name without quotes.
+func ruleSubject(rule string) string {
+	kind, name, _ := strings.Cut(rule[:strings.LastIndexByte(rule, ':')], "=")
+	name, _ = strconv.Unquote(name) // the advice has quoted it
+	return kind + "=" + name
 }
 
 // etcdctlVariables passes sluice tune's credentials to etcdctl, which refuses a flag whose variable is set.
@@ -63,6 +75,9 @@ func (a Advice) WithSteps(members []Location) Advice {
 		}
 		a.Steps[i].Members, a.Command = append(a.Steps[i].Members, m.Name), a.Steps[0].Command
 	}
+	if len(members) > 0 {
+		a.Undo = a.WithCommand([]string{"--data-dir", cmp.Or(members[0].DataDir, "DIR")}).Undo
+	}
 	return a
 }
 
@@ -93,6 +108,9 @@ func (a Advice) Text() string {
 	}
 	if a.Keep != "" {
 		out += text.Wrap("", "", a.Keep)
+	}
+	if a.Undo != "" {
+		out += "To undo it in the same way: " + a.Undo + "\n"
 	}
 	return out
 }

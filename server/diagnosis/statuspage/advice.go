@@ -25,7 +25,8 @@ type Tuning struct {
 	// Election is the member's latest of the last minute. Members up to 0.8.0 report none.
 	Election calls.Election `json:"election,omitzero"`
 	// Restarted is the uptime of a member that has restarted in the last minute. Members up to 0.9.0 do not report it.
-	Restarted float64 `json:"restarted_s,omitempty"`
+	Restarted float64   `json:"restarted_s,omitempty"`
+	Interval  *Interval `json:"interval,omitempty"` // only in a Look
 	Process
 }
 
@@ -40,7 +41,7 @@ type Process struct {
 // SettingsChanged makes the advice disregard what was measured under the previous settings.
 func (p *Pipeline) SettingsChanged() { p.history.restart() }
 
-func (p *Pipeline) tuning(withKeys bool) *Tuning {
+func (p *Pipeline) tuning(request peerRequest) *Tuning {
 	t := &Tuning{Settings: map[string]string{}, Calls: new(p.history.calls(historyMax))}
 	t.Totals, t.Recent = p.history.report()
 	if up := p.history.uptime(); p.cfg.Restarted && up < historyMax*sampleEvery {
@@ -49,12 +50,15 @@ func (p *Pipeline) tuning(withKeys bool) *Tuning {
 	if tracer := p.cfg.Tracer; tracer != nil {
 		t.Work, t.Acks = tracer.HeaviestWork(), map[string]float64{}
 		t.Traces, t.Election = p.exportedTraces(), tracer.LastElection()
-		if !withKeys {
+		if !request.Keys {
 			t.Work.Prefix = ""
 		}
 		for id, took := range tracer.FastestAcks() {
 			t.Acks[hex(id)] = time.Duration(took).Seconds()
 		}
+	}
+	if request.Window > 0 {
+		t.Interval = p.interval(fromSeconds(request.Window))
 	}
 	if p.cfg.Instance != nil {
 		t.Instance = p.cfg.Instance()
@@ -154,10 +158,13 @@ func (r Report) WithCommands(a advice.Advice, clusterFlags []string, reaches fun
 
 // pageAdvice returns the advice for the last minute, with commands.
 func (p *Pipeline) pageAdvice(r Report) advice.Advice {
-	var flags []string
-	if p.cfg.TuneFlags != nil {
-		flags = p.cfg.TuneFlags()
-	}
 	reaches := func(t *Tuning) bool { return p.cfg.Reaches == nil || p.cfg.Reaches(t) }
-	return r.WithCommands(r.Advise(Report{}), flags, reaches)
+	return r.WithCommands(r.Advise(Report{}), p.tuneFlags(), reaches)
+}
+
+func (p *Pipeline) tuneFlags() []string {
+	if p.cfg.TuneFlags == nil {
+		return nil
+	}
+	return p.cfg.TuneFlags()
 }

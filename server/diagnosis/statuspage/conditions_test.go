@@ -3,6 +3,7 @@ package statuspage
 import (
 	"context"
 	"encoding/json"
+	"net/http"
 	"net/http/httptest"
 	"reflect"
 	"slices"
@@ -48,9 +49,9 @@ func TestConditionsReachPeersUnchangedEvenIfTheirKindIsUnknown(t *testing.T) {
 	reporter := fake(func(c *Config) { c.Self, c.Conditions = 3, &set })
 	reader := fake(func(c *Config) {
 		c.Members = func() []Known { return []Known{{ID: 3}, {ID: 1}} }
-		c.Ask = func(context.Context, uint64) ([]byte, error) {
+		c.Ask = func(context.Context, uint64, []byte) ([]byte, error) {
 			w := httptest.NewRecorder()
-			reporter.ServePeer(w, nil)
+			reporter.ServePeer(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil))
 			return w.Body.Bytes(), nil
 		}
 	})
@@ -75,7 +76,7 @@ func TestTheGaugeFollowsTheFindingsWithoutAskingPeers(t *testing.T) {
 	leader := uint64(3)
 	p := fake(func(c *Config) {
 		c.Conditions, c.Standing = &set, func() (uint64, uint64) { return leader, 7 }
-		c.Ask = func(context.Context, uint64) ([]byte, error) {
+		c.Ask = func(context.Context, uint64, []byte) ([]byte, error) {
 			t.Error("a scrape has asked a peer")
 			return nil, ErrForeign
 		}

@@ -10,14 +10,15 @@
 //   - Restart: holds nothing; rates and percentiles start again.
 //
 // Percentiles and rates cover the last ten seconds. They are differences between readings of the metrics' histograms,
-// so they cost the stages nothing. The page draws its chart from the differences of Figures.Latencies between polls.
+// so they cost the stages nothing. The page draws the last minutes of its chart from the differences of
+// Figures.Latencies between polls, and the rest from package incidents.
 //
 // A mailbox's capacity is its setting, with two exceptions: persist has one more place for a checkpoint, and
 // replicate-acks has mailbox-persist + mailbox-apply + 3 at the largest values so far. A message that nothing waits
 // for, such as an event while no watch stream is open, has no wait time. Mailboxes for background work are only in
 // /metrics.
 //
-// Only Report names keys, in quotas and conditions. It is not served on the metrics URLs.
+// Only Report and Look name keys. They are not served on the metrics URLs.
 //
 // Rule: design.md section 6.
 package statuspage

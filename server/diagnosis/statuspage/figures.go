@@ -31,6 +31,7 @@ type Cluster struct {
 	// Older members do not report these.
 	Headline    string         `json:"headline,omitempty"`     // one sentence, if there are no findings
 	MeanRequest *steps.Request `json:"mean_request,omitempty"` // of the members' loads; nil without requests
+	TuneCommand string         `json:"tune_command,omitempty"` // reaches the members from the machine of Self
 }
 
 // Calls is what the clients of all members have experienced in the last minute.
@@ -71,6 +72,8 @@ type Member struct {
 	Figures *Figures `json:"figures,omitempty"`
 
 	Health *MemberHealth `json:"health,omitempty"`
+	// Settings are those that sluice tune changes, as in "mailbox-persist=64", apart from the admission rules.
+	Settings []string `json:"settings,omitempty"`
 
 	Version   string `json:"version,omitempty"` // such as "sluice-0.3.0" or "etcd-3.7.3"; the last one known
 	PeerURL   string `json:"peer_url,omitempty"`

@@ -44,7 +44,7 @@ func TestDisconnectedMemberIsNotTakenForEtcd(t *testing.T) {
 		c.Members = func() []Known {
 			return []Known{{ID: 1}, {ID: 2, Version: "etcd-3.7.3"}, {ID: 3, Failure: "connection refused"}}
 		}
-		c.Ask = func(context.Context, uint64) ([]byte, error) { return nil, ErrForeign }
+		c.Ask = func(context.Context, uint64, []byte) ([]byte, error) { return nil, ErrForeign }
 	})
 	c := p.Cluster(t.Context())
 	if etcd, down := c.Members[1], c.Members[2]; etcd.Reach != Foreign || down.Reach != Silent ||
@@ -63,7 +63,7 @@ func TestCallsThatAreNotCountedAreMentioned(t *testing.T) {
 		p := fake(func(c *Config) {
 			c.Tracer = tracing.NewTracer(tracing.Config{})
 			c.Members = func() []Known { return members }
-			c.Ask = func(context.Context, uint64) ([]byte, error) { return nil, ErrForeign }
+			c.Ask = func(context.Context, uint64, []byte) ([]byte, error) { return nil, ErrForeign }
 		})
 		calls := p.Cluster(t.Context()).Calls
 		mentioned := calls.Notable() && strings.Contains(calls.Text, "Calls to "+name+" are not counted.")

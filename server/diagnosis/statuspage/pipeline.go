@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -13,9 +14,11 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/condition"
+	"sluice/internal/event"
 	"sluice/runtime/settings"
 	"sluice/server/diagnosis/advice"
 	"sluice/server/diagnosis/findings"
+	"sluice/server/internal/loads"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/privilege/hide"
 	"sluice/tracing"
@@ -82,7 +85,7 @@ type Config struct {
 	Standing func() (leader, term uint64)
 	State    func(clients, slow int) State
 	// Ask has another member answer what its Pipeline.ServePeer gives. ErrForeign: it never will.
-	Ask func(ctx context.Context, id uint64) ([]byte, error)
+	Ask func(ctx context.Context, id uint64, request []byte) ([]byte, error)
 	// Allowed refuses who may not see the figures: token is what the Authorization header has, "" without one. nil
 	// allows all.
 	Allowed func(ctx context.Context, token string) error
@@ -104,6 +107,11 @@ type Config struct {
 	Tracer *tracing.Tracer
 	// Restarted says that the member has run before this process.
 	Restarted bool
+	// Rates and Events are for Interval.
+	Rates  func(window time.Duration) loads.Report
+	Events *event.Log
+	// Queries serve TopPath and IncidentsPath, under the rules of JSONPath.
+	Queries map[string]http.Handler
 }
 
 // Pipeline is the page of one member. New makes it, Run keeps its readings.
@@ -119,7 +127,7 @@ type Pipeline struct {
 	spanLoss  spanLoss
 	elections elections
 
-	forPage, forTune peers
+	forPage, forTune, forHistory peers
 }
 
 // peers holds the other members' newest responses.
@@ -130,6 +138,12 @@ type peers struct {
 	mu    sync.Mutex // guards below; held during a round, so that concurrent callers share it
 	heard map[uint64]*answer
 	asked time.Time
+}
+
+// peerRequest is what ServePeer receives. Older members send none, and ignore it.
+type peerRequest struct {
+	Keys   bool    `json:"keys,omitempty"`     // the Tuning names keys
+	Window float64 `json:"window_s,omitempty"` // of Tuning.Interval; 0 for none
 }
 
 // peerResponse is what ServePeer sends. Older members send no Tuning.
@@ -153,8 +167,9 @@ func New(cfg Config) *Pipeline {
 	p := &Pipeline{
 		cfg: cfg, started: cfg.Now(), page: sync.OnceValue(newPage),
 		forPage: peers{timeout: askMax, ageMax: freshMax}, forTune: peers{timeout: reportAskMax},
-		sampler: sampler{metrics: cfg.Metrics, tracer: cfg.Tracer, now: cfg.Now},
-		history: history{metrics: cfg.Metrics, tracer: cfg.Tracer, cpu: tracing.NewCPUMeter()},
+		forHistory: peers{timeout: reportAskMax},
+		sampler:    sampler{metrics: cfg.Metrics, tracer: cfg.Tracer, now: cfg.Now},
+		history:    history{metrics: cfg.Metrics, tracer: cfg.Tracer, cpu: tracing.NewCPUMeter()},
 	}
 	p.history.uptime = func() time.Duration { return cfg.Now().Sub(p.started) }
 	p.history.records = []calls.Record{cfg.Tracer.Calls().Record} // calls can fail before Run begins
@@ -202,7 +217,7 @@ func (p *Pipeline) measure() *Figures {
 	st := p.cfg.State(clientsMax, slowMax)
 	f := &Figures{
 		Version: p.cfg.Version, Up: round(p.cfg.Now().Sub(p.started).Seconds()), Raft: st.Raft, Store: st.Store,
-		Alarms: st.Alarms, Stalled: st.Stalled, Clients: st.Clients, Slow: st.Slow, Watch: p.watch(),
+		Alarms: st.Alarms, Stalled: st.Stalled, Clients: st.Clients, Slow: p.linked(st.Slow), Watch: p.watch(),
 	}
 	f.Memory, f.Build, f.AlarmMembers, f.Capacity = st.Memory, p.cfg.Build, st.AlarmMembers, p.capacity(st)
 	f.Features = st.Features
@@ -231,8 +246,10 @@ func (p *Pipeline) watch() Watch {
 }
 
 // ServePeer answers another member with this one's figures.
-func (p *Pipeline) ServePeer(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, peerResponse{*p.Figures(), p.tuning(false)})
+func (p *Pipeline) ServePeer(w http.ResponseWriter, r *http.Request) {
+	var request peerRequest
+	_ = json.NewDecoder(r.Body).Decode(&request) // without one, the defaults apply
+	writeJSON(w, peerResponse{*p.Figures(), p.tuning(request)})
 }
 
 // Cluster are the figures of all members. It asks the others, and returns after askMax at the latest: who has not
@@ -242,7 +259,7 @@ func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
 }
 
 // Report is like Cluster, but waits longer for the other members and never reuses their earlier responses. It also
-// names keys, in this member's quotas and conditions, unless ctx belongs to a request that may not see them.
+// names keys, in the advice and in this member's quotas and conditions, unless ctx belongs to a request that may not see them.
 func (p *Pipeline) Report(ctx context.Context) Report {
 	return p.report(ctx, &p.forTune, !hide.Keys(ctx))
 }
@@ -265,20 +282,35 @@ func (k Known) member(reach Reach) Member {
 }
 
 func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Report {
-	own := p.Figures
+	known, request := p.cfg.Members(), peerRequest{Keys: withKeys}
+	// The responses are for all who wait for them, not only for the first who came.
+	p.ask(context.WithoutCancel(ctx), known, others, request)
+	var r Report
 	if withKeys {
-		own = p.figuresWithKeys
+		r = p.gather(known, others, p.figuresWithKeys(), request)
+	} else { // a concurrent caller may have asked for keys
+		r = p.gather(known, others, p.Figures(), request).withoutKeys()
 	}
-	c, known := p.outline(), p.cfg.Members()
-	p.ask(ctx, known, others)
-	r := Report{Cluster: c, Tuning: map[string]*Tuning{hex(p.cfg.Self): p.tuning(withKeys)}}
+	p.assess(r)
+	return r
+}
+
+// gather puts this member's figures together with the others' latest responses.
+func (p *Pipeline) gather(known []Known, others *peers, own *Figures, request peerRequest) Report {
+	c := p.outline()
+	r := Report{Cluster: c, Tuning: map[string]*Tuning{hex(p.cfg.Self): p.tuning(request)}}
 	for _, k := range known {
 		m := k.member(Live)
 		at := len(c.Members)
 		if k.ID == p.cfg.Self {
-			m.Figures, at = own(), 0
+			m.Figures, at = own, 0
 		} else if t := p.told(k.ID, &m, others); t != nil {
 			r.Tuning[m.ID] = t
+		}
+		if t := r.Tuning[m.ID]; t != nil {
+			for _, name := range slices.Sorted(maps.Keys(t.Settings)) {
+				m.Settings = append(m.Settings, name+"="+t.Settings[name])
+			}
 		}
 		if m.Figures != nil {
 			m.Version = cmp.Or(m.Figures.Build, VersionPrefix+m.Figures.Version)
@@ -287,6 +319,12 @@ func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Rep
 		c.Members = slices.Insert(c.Members, at, m)
 	}
 	p.addHealth(c)
+	return r
+}
+
+// assess completes r.Cluster with the findings and the advice.
+func (p *Pipeline) assess(r Report) {
+	c := r.Cluster
 	if p.cfg.Tracer != nil {
 		members := r.members(Report{})
 		c.Calls = new(Calls)
@@ -295,9 +333,8 @@ func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Rep
 		c.Calls.Partial = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Calls == nil })
 	}
 	c.Findings, c.Summary = c.Assess()
-	c.Advice = new(p.pageAdvice(r))
+	c.Advice, c.TuneCommand = new(p.pageAdvice(r)), advice.Command(p.tuneFlags())
 	c.Headline, c.MeanRequest = c.headline(), c.meanRequest()
-	return r
 }
 
 // told fills in what is known of another member, and returns its Tuning if that is current.
@@ -336,14 +373,13 @@ func (m *Member) reason(err error) string {
 }
 
 // ask asks all others at once, unless that was just done.
-func (p *Pipeline) ask(ctx context.Context, known []Known, others *peers) {
+func (p *Pipeline) ask(ctx context.Context, known []Known, others *peers, request peerRequest) {
 	others.mu.Lock()
 	defer others.mu.Unlock()
 	if p.cfg.Now().Sub(others.asked) < others.ageMax {
 		return
 	}
-	// The answer is for all who wait here, not only for the first who came.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), others.timeout)
+	ctx, cancel := context.WithTimeout(ctx, others.timeout)
 	defer cancel()
 	heard := make(map[uint64]*answer, len(known))
 	var asking sync.WaitGroup
@@ -356,7 +392,7 @@ func (p *Pipeline) ask(ctx context.Context, known []Known, others *peers) {
 			a = &answer{}
 		}
 		heard[k.ID] = a
-		asking.Go(func() { a.take(p.askOne(ctx, k.ID)) })
+		asking.Go(func() { a.take(p.askOne(ctx, k.ID, request)) })
 	}
 	asking.Wait()
 	others.heard, others.asked = heard, p.cfg.Now()
@@ -374,8 +410,9 @@ func (a *answer) take(f *peerResponse, err error) {
 	}
 }
 
-func (p *Pipeline) askOne(ctx context.Context, id uint64) (*peerResponse, error) {
-	body, err := p.cfg.Ask(ctx, id)
+func (p *Pipeline) askOne(ctx context.Context, id uint64, request peerRequest) (*peerResponse, error) {
+	body, _ := json.Marshal(request) // a bool and a number
+	body, err := p.cfg.Ask(ctx, id, body)
 	if err != nil {
 		return nil, err
 	}

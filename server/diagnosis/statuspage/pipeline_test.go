@@ -34,7 +34,7 @@ func fake(change func(*Config)) *Pipeline {
 		},
 		Standing: func() (leader, term uint64) { return 3, 7 },
 		State:    func(int, int) State { return State{Raft: Raft{State: "follower", Term: 7}} },
-		Ask: func(context.Context, uint64) ([]byte, error) {
+		Ask: func(context.Context, uint64, []byte) ([]byte, error) {
 			return json.Marshal(Figures{Version: "0.1", Reads: 5})
 		},
 	}
@@ -139,7 +139,7 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 		hang, asked := false, 0
 		p := fake(func(c *Config) {
 			answer := c.Ask
-			c.Ask = func(ctx context.Context, id uint64) ([]byte, error) {
+			c.Ask = func(ctx context.Context, id uint64, _ []byte) ([]byte, error) {
 				switch {
 				case id == 2:
 					return nil, ErrForeign
@@ -148,7 +148,7 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 					return nil, ctx.Err()
 				}
 				asked++
-				return answer(ctx, id)
+				return answer(ctx, id, nil)
 			}
 		})
 		look := func(reach Reach, figures bool) Member {
@@ -192,7 +192,7 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 func TestBadAnswers(t *testing.T) {
 	for _, body := range []string{"{", strings.Repeat(" ", answerBytesMax+1)} {
 		p := fake(func(c *Config) {
-			c.Ask = func(context.Context, uint64) ([]byte, error) { return []byte(body), nil }
+			c.Ask = func(context.Context, uint64, []byte) ([]byte, error) { return []byte(body), nil }
 		})
 		if m := p.Cluster(t.Context()).Members[1]; m.Reach != Silent || m.Figures != nil {
 			t.Errorf("%.10q is taken for figures: %+v", body, m)

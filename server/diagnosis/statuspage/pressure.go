@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/gates"
 	"sluice/internal/pacer"
 	"sluice/tracing/metrics"
 )
@@ -90,7 +91,7 @@ func limitsOf(m *metrics.Metrics, up time.Duration) (limits []limit) {
 		}
 	}
 	for name, gate := range m.Gates() {
-		if name == pacer.Gate { // jobs wait there by design
+		if name == pacer.Gate || name == gates.ReadLimit { // work waits there by design
 			continue
 		}
 		saturated(gate.Closed.Seconds(), 0.5, "For ten minutes, work has mostly waited at the gate %s on {member}.", name)

@@ -14,6 +14,7 @@ import (
 	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/runbooks"
 	"sluice/server/internal/browser"
+	"sluice/server/internal/privilege/hide"
 )
 
 // The paths that Handler serves.
@@ -21,6 +22,9 @@ const (
 	PagePath     = "/pipeline"
 	JSONPath     = "/pipeline.json"
 	RunbooksPath = "/pipeline/runbooks"
+	// These two are like their namesakes below /admin/, but name no keys, so the metrics URLs can serve them.
+	TopPath       = "/pipeline/top"
+	IncidentsPath = "/pipeline/incidents"
 )
 
 var (
@@ -44,8 +48,9 @@ func newPage() page {
 	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g, QUOTA_WARN = %g;\n",
 		findings.SlowAbove.Microseconds(), findings.StuckAbove.Microseconds(), findings.TinyMailbox,
 		findings.FullMailboxShare, findings.QuotaWarn)
-	script := joinScripts("words") + thresholds + joinScripts("levels", "findings", "capacity", "map", "steps", "chart",
-		"table", "lists", "advice", "memory", "health", "usage", "quotas", "views", "page")
+	script := joinScripts("words") + thresholds + joinScripts("fetch", "login", "levels", "findings", "capacity", "map",
+		"steps", "chart", "history", "table", "settings", "lists", "top", "advice", "memory", "health", "usage", "quotas",
+		"views", "page")
 	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
 	text = strings.Replace(text, "/*script*/", script, 1)
 	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +
@@ -72,7 +77,10 @@ func hash(text string) string {
 func (p *Pipeline) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc(PagePath, p.servePage)
-	mux.HandleFunc(JSONPath, p.serveJSON)
+	mux.Handle(JSONPath, p.guarded(http.HandlerFunc(p.serveJSON)))
+	for path, query := range p.cfg.Queries {
+		mux.Handle(path, p.guarded(query))
+	}
 	mux.HandleFunc(RunbooksPath, runbooks.Serve)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -102,19 +110,26 @@ func (p *Pipeline) servePage(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
-	if browser.Foreign(r) {
-		refuseForeign(w)
-		return
-	}
-	if p.cfg.Allowed != nil {
-		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
-		if err := p.cfg.Allowed(r.Context(), token); err != nil {
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "a token of a user with the root role is required: "+err.Error(), http.StatusUnauthorized)
+	writeJSON(w, p.Cluster(r.Context()))
+}
+
+// guarded applies the access rules of the page's data, which names no keys.
+func (p *Pipeline) guarded(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if browser.Foreign(r) {
+			refuseForeign(w)
 			return
 		}
-	}
-	writeJSON(w, p.Cluster(r.Context()))
+		if p.cfg.Allowed != nil {
+			token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+			if err := p.cfg.Allowed(r.Context(), token); err != nil {
+				w.Header().Set("WWW-Authenticate", "Bearer")
+				http.Error(w, "a token of a user with the root role is required: "+err.Error(), http.StatusUnauthorized)
+				return
+			}
+		}
+		next.ServeHTTP(w, r.WithContext(hide.With(r.Context(), new(true))))
+	})
 }
 
 func refuseForeign(w http.ResponseWriter) {

@@ -46,6 +46,9 @@ func (b buckets) quantile(q float64) float64 {
 	return 0
 }
 
+// Quantile returns a quantile in microseconds of a histogram like Figures.Latencies.
+func Quantile(counts []uint64, q float64) float64 { return buckets(counts).quantile(q) }
+
 // worst is the upper bound of the highest bucket that has any.
 func (b buckets) worst() float64 {
 	for i := len(b) - 1; i >= 0; i-- {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/internal/calls"
+	"sluice/tracing"
 	"sluice/tracing/metrics"
 )
 
@@ -60,6 +61,20 @@ func (r Report) slowestTrace(since Report) (slowest *calls.Trace) {
 		}
 	}
 	return slowest
+}
+
+// linked adds the addresses of their traces to records, if this member exports spans and knows Jaeger's page.
+func (p *Pipeline) linked(records []tracing.Record) []tracing.Record {
+	if len(records) == 0 || p.cfg.Process == nil {
+		return records
+	}
+	process := p.cfg.Process()
+	for i, r := range records {
+		if process.Tracing && r.Trace != "" {
+			records[i].URL = traceURL(process.Jaeger, r.Trace)
+		}
+	}
+	return records
 }
 
 // traceURL returns the address of a trace's page, or "" unless jaeger is a web address.

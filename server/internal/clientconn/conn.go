@@ -1,4 +1,4 @@
-// Package clientconn holds the state of accepted client connections: TLS state, traffic counters and resources to
+// Package clientconn holds the state of accepted client connections: TLS state, identity and resources to
 // release on close. A handler finds its connection with FromContext, whichever server handles the call.
 package clientconn
 
@@ -16,7 +16,6 @@ import (
 // Conn is an accepted connection, below TLS.
 type Conn struct {
 	net.Conn
-	Meter    Meter
 	Accepted time.Time
 	// BeforeClose is called by each Close. It may be nil, and must be set before the connection is served.
 	BeforeClose func()
@@ -26,10 +25,13 @@ type Conn struct {
 	TLS         *tls.ConnectionState // nil for plaintext
 
 	remote  string
+	host    string
 	tracker *Tracker // may be nil
 	peeked  []byte   // read by Peek and not yet returned by Read
 	records records  // of the TLS write in progress
 	backlog backlog
+
+	user atomic.Pointer[string] // written and read by handlers
 
 	received   atomic.Int64 // written by the reader, read by handlers
 	written    atomic.Int64 // bytes; written by the writer, read during a stop
@@ -46,13 +48,10 @@ type Conn struct {
 // drops queued data without freeing it.
 type Resource interface{ Release() }
 
-// New wraps raw. The tracker, if any, accounts for its traffic until it is closed.
+// New wraps raw. tracker may be nil.
 func New(raw net.Conn, tracker *Tracker) *Conn {
-	c := &Conn{Conn: raw, Accepted: time.Now(), remote: raw.RemoteAddr().String(), tracker: tracker}
-	if tracker != nil {
-		tracker.register(c)
-	}
-	return c
+	remote := raw.RemoteAddr()
+	return &Conn{Conn: raw, Accepted: time.Now(), remote: remote.String(), host: hostOf(remote), tracker: tracker}
 }
 
 // Remote returns the remote address without allocating.
@@ -132,9 +131,6 @@ func (c *Conn) Close() error {
 	resources := c.resources
 	c.resources = nil
 	c.mu.Unlock()
-	if c.tracker != nil {
-		c.tracker.unregister(c)
-	}
 	for r := range resources {
 		r.Release()
 	}

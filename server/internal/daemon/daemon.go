@@ -20,12 +20,14 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/internal/condition"
+	"sluice/internal/event"
 	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
 	"sluice/runtime/workers/compactor"
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/diagnosis/incidents"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/daemon/elsewhere"
@@ -92,6 +94,11 @@ type Daemon struct {
 	quotaRises selfcheck.Rises
 	conditions condition.Set // of the daemon and its member
 
+	events        *event.Log
+	incidents     *incidents.History
+	top           http.Handler
+	stopRecording func() // ends the task of recordIncidents, and waits for it
+
 	initialized bool // the data directory already had a WAL
 
 	peerMux  atomic.Pointer[http.ServeMux] // written by Start, read by the peer servers
@@ -111,8 +118,10 @@ type Daemon struct {
 func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped func() uint64) (*Daemon, error) {
 	ignoreUnusable(cfg)
 	logIgnored(log, cfg.Ignored)
+	events := new(event.Log)
+	log = events.Tap(log)
 	d := &Daemon{
-		cfg: cfg, log: log, metrics: metrics.New(cfg.Metrics == "extensive"),
+		cfg: cfg, log: log, events: events, stopRecording: func() {}, metrics: metrics.New(cfg.Metrics == "extensive"),
 		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},
 		logDropped: logDropped,
 	}
@@ -186,6 +195,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	d.servePeersAndMetrics()
 	d.serveAdmin(d.audit.HTTP(admin.CheckDataDir(d.cfg.DataDir, d.whileJoining(admin.Local(d.adminConfig())))))
 	d.startClients(ctx)
+	d.recordIncidents(ctx)
 	return nil
 }
 
@@ -245,6 +255,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	d.clients.Shutdown(ctx)
 	cancel()
+	d.stopRecording()
 	d.cancelClients()
 	d.cancel()
 	for _, s := range d.metricsServers {

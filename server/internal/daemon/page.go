@@ -19,7 +19,7 @@ func (d *Daemon) pipelinePage() http.Handler {
 		if reason := d.noLoginReason(r); reason != "" && w.Header().Get(noLoginHeader) == "" {
 			w.Header().Set(noLoginHeader, reason)
 		}
-		if r.URL.Path == statuspage.JSONPath {
+		if r.URL.Path != statuspage.PagePath && r.URL.Path != statuspage.RunbooksPath {
 			data.ServeHTTP(w, r)
 		} else {
 			page.ServeHTTP(w, r)

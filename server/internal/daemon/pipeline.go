@@ -30,8 +30,8 @@ func (d *Daemon) newPipeline() *statuspage.Pipeline {
 		Conditions: &d.conditions, Tracer: d.tracer, Restarted: d.initialized,
 		Ceilings: func() map[string]int64 { return d.memory.Ceilings },
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
-		Ask: func(ctx context.Context, id uint64) ([]byte, error) {
-			response, err := d.transport.Call(ctx, id, pipelineCall, nil)
+		Ask: func(ctx context.Context, id uint64, request []byte) ([]byte, error) {
+			response, err := d.transport.Call(ctx, id, pipelineCall, request)
 			if errors.Is(err, peer.ErrNotSluice) {
 				return nil, statuspage.ErrForeign
 			} else if err == nil {
@@ -39,7 +39,8 @@ func (d *Daemon) newPipeline() *statuspage.Pipeline {
 			}
 			return response, err
 		},
-		Allowed: d.checkCaller,
+		Allowed: d.checkCaller, Rates: d.clients.Rates, Events: d.events,
+		Queries: map[string]http.Handler{statuspage.TopPath: d.top, statuspage.IncidentsPath: d.incidents},
 	})
 	d.transport.Handle(pipelineCall, http.HandlerFunc(p.ServePeer))
 	return p
@@ -98,7 +99,7 @@ func (d *Daemon) pipelineState(clients, slow int) statuspage.State {
 	st.Store.Size, st.Store.InUse, st.Store.Quota = size, inUse, max(quota, 0)
 	for _, c := range d.clients.HeaviestClients(clients) {
 		st.Clients = append(st.Clients, statuspage.Client{
-			Host: c.Host, User: c.User, Requests: c.Requests, Received: c.Received, Sent: c.Sent,
+			Host: c.Host, User: c.User, Requests: uint64(c.Requests), Received: uint64(c.Received), Sent: uint64(c.Sent),
 		})
 	}
 	return st

@@ -7,14 +7,22 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
+	"sluice/internal/event"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/repair"
+	"sluice/server/config"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/internal/daemon/crashes"
 )
 
 func (d *Daemon) recordStart() {
-	starts, err := crashes.Start(d.cfg.DataDir, time.Now())
+	now := time.Now()
+	starts, err := crashes.Start(d.cfg.DataDir, now)
+	after := ""
+	if len(starts) > 0 && starts[len(starts)-1].Equal(now) {
+		after = ", after a crash"
+	}
+	d.events.Add(event.New(event.Start, "{member} started Sluice %s%s.", config.Own, after))
 	if err != nil {
 		d.log.Warn("cannot record the start, so a crash loop may go unreported", zap.Error(err))
 	}

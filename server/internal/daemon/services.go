@@ -94,7 +94,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	}
 	d.others = d.newOthersProbe()
 	services.Ready, services.ServedElsewhere = d.member.Ready(), d.servedElsewhere
-	services.ConnState = d.clientConnState
+	services.ConnState, services.Shares = d.clientConnState, d.member.Shares
 	services.Audit, services.BackupRole = d.audit, c.Text("backup-role")
 	services.MaintenanceRole = c.Text("maintenance-role")
 	if services.Handshake, err = d.watchClientFiles(); err != nil {
@@ -102,6 +102,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	}
 	d.clients = rpc.New(services, d.member)
 	d.reportConditions()
+	d.top, d.incidents = d.newTop(), d.newIncidents()
 	d.pipeline = d.newPipeline()
 	d.settings.Add(d.tunable()...)
 	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg),

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"net/http"
 	"path/filepath"
 	"time"
 
@@ -63,6 +64,7 @@ func (d *Daemon) adminConfig() admin.Config {
 		Save:     func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
 		Forget:   func(names []string) error { return d.saved.Forget(names) },
 		Describe: func(values []settings.Value) { d.saved.Describe(values) },
+		Queries:  map[string]http.Handler{admin.TopPath: d.top, admin.IncidentsPath: d.incidents},
 		Usage: func(ctx context.Context, q usage.Query) (usage.Report, error) {
 			return d.member.Usage(ctx, q)
 		},

@@ -38,7 +38,8 @@ type Roles struct{ Monitor, Backup string }
 // forRoute returns the roles that may make a request. A route that is not listed needs root.
 func (r Roles) forRoute(request *http.Request) []string {
 	switch request.Method + " " + request.URL.Path {
-	case "GET /pipeline.json", "GET /admin/settings":
+	case "GET /pipeline.json", "GET /pipeline/top", "GET /pipeline/incidents", "GET /admin/settings",
+		"GET /admin/top", "GET /admin/incidents":
 		return []string{r.Monitor}
 	case "GET /admin/cluster": // sluice archive base follows its progress here
 		return []string{r.Monitor, r.Backup}

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"go.uber.org/zap"
 
+	"sluice/internal/event"
 	"sluice/internal/pacer"
 	"sluice/internal/progress"
 )
@@ -249,7 +250,8 @@ func (b *Backend) finished(total, inUse int64, took time.Duration) {
 	b.log.Info("finished defragmenting directory", append(sizeFields(b.cfg.Path, newTotal, newInUse),
 		zap.Int64("current-db-size-bytes-diff", newTotal-total),
 		zap.Int64("current-db-size-in-use-bytes-diff", newInUse-inUse),
-		zap.Duration("took", took))...)
+		zap.Duration("took", took),
+		event.Field(event.Job, "{member} defragmented its database in %v.", took.Round(time.Millisecond)))...)
 }
 
 func sizeFields(path string, total, inUse int64) []zap.Field {

@@ -1,40 +1,46 @@
 // The advice and the gates.
 
 // pipeline.json names no key, so the culprit's prefix needs a request of its own, like the usage table.
-const culprit = { text: "", token: null, due: 0 };
+const keyed = { advice: null, token: null };
 
-async function revealCulprit(token) {
-  if (performance.now() < culprit.due || usageDenied === token) return;
-  culprit.due = Infinity;
+const revealCulprit = throttled(async () => {
+  const { token } = session;
+  if (!session.hasAdmin || usageDenied === token) return;
   try {
-    const headers = token ? { Authorization: token } : {};
-    const response = await fetch("admin/cluster", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(10000) });
-    if (response.status === 404) return;
-    Object.assign(culprit, { text: (await response.json()).pipeline.advice.culprit, token });
+    Object.assign(keyed, { advice: (await (await get("admin/cluster")).json()).pipeline.advice, token });
   } catch {
-    culprit.text = ""; // the line without the prefix stays
+    keyed.advice = null; // the line without the prefix stays
   }
-  culprit.due = performance.now() + USAGE_POLL;
+});
+
+// withKeys returns the live advice with its prefix and the rule for it, once they have arrived.
+function withKeys(advice) {
+  if (advice.culprit) revealCulprit(USAGE_POLL);
+  if (!advice.culprit || keyed.token !== session.token) keyed.advice = null;
+  if (!keyed.advice || !keyed.advice.culprit) return advice;
+  const evidence = advice.evidence.map((text) => text === advice.culprit ? keyed.advice.culprit : text);
+  return advice.client && keyed.advice.client ? keyed.advice : { ...advice, evidence };
 }
 
-function updateAdvice({ advice, findings, calls }, token) {
+function updateAdvice({ advice, findings, calls, past: minute }) {
+  put(byID("advice-title"), minute ? "Advice, as of " + dateTime(Date.parse(minute.judged_at)) : "Advice, from the last minute");
   const panel = byID("advice");
   const callsMatter = calls && (calls.record.reasons || calls.partial || calls.restarted);
-  const onlyRepeatsFinding = advice && advice.finding && !advice.headline && !callsMatter;
+  const onlyRepeatsFinding = !minute && advice && advice.finding && !advice.headline && !callsMatter;
   panel.hidden = !advice || Boolean(onlyRepeatsFinding);
   if (panel.hidden) return;
-  if (advice.culprit) revealCulprit(token);
-  if (!advice.culprit || culprit.token !== token) culprit.text = "";
-  const evidence = advice.evidence.filter((text) => !findings.some((f) => f.text === text))
-    .map((text) => (text === advice.culprit && culprit.text) || text);
+  if (!minute) advice = withKeys(advice);
+  const evidence = advice.evidence.filter((text) => !findings.some((f) => f.text === text));
   mark(panel, "data-bottleneck", advice.bottleneck);
   const afterFinding = () => (advice.headline ? advice.summary.slice(advice.summary.lastIndexOf(advice.headline)) : calls.text);
-  put(byID("advice-summary"), advice.finding ? afterFinding() : advice.summary);
-  byID("advice-evidence").replaceChildren(...evidence.map((text) => make("li", {}, text)));
+  put(byID("advice-summary"), advice.finding && !minute ? afterFinding() : advice.summary);
+  replaceItems(byID("advice-evidence"), evidence.map((text) => make("li", {}, text)));
   showTrace(advice.slowest_trace);
   const steps = (advice.steps || []).map((s) => "# on the machine or in the container of " + s.members.join(", ") + "\n" + s.command);
   put(byID("advice-command"), steps.join("\n") || advice.command || ""); // unchanged text keeps the user's selection
   put(byID("advice-keep"), advice.keep || "");
+  put(byID("advice-undo-command"), advice.undo || "");
+  byID("advice-undo").hidden = !advice.undo;
   byID("advice-command").hidden = !advice.command;
 }
 

@@ -3,7 +3,7 @@
 const COMPACTION = { automatic: "automatic", recent: "within the last hour", stopped: "not for over an hour", never: "never" };
 
 function updateCapacity(members) {
-  const rows = members.filter((m) => m.figures && m.reach === "live").map((m) => {
+  const rows = members.filter((m) => m.figures).map((m) => {
     const store = m.figures.store, capacity = m.figures.capacity || {};
     const share = store.quota_bytes ? store.size_bytes / store.quota_bytes : 0;
     return {

@@ -1,18 +1,16 @@
-// The calls' p50 and p99 since the page was opened, with marks for elections and findings. Only the browser keeps
-// this history. When it is full, neighbouring points are merged, so it always reaches back to the start.
+// The calls' p50 and p99, with marks for events. The members' history gives the minutes. The page adds the last few
+// minutes second by second, from the differences between its polls.
 
-const POINTS_MAX = 300, MARKS_MAX = 60, MARKS_LISTED = 3;
+const LIVE_SPAN = 300000; // ms
 const CHART = { height: 124, left: 48, top: 12, bottom: 18, spanMin: 30000 }; // pixels, and ms
-const RECURRENCE = 10000; // ms; a finding that returns sooner gets no new mark
+const POLL_GAP = 3000; // ms between two polls from which the member was not responding
+const MINUTE = 60000;
 
 const timeline = {
-  opened: 0, now: 0,
-  points: [], // { from, to, counts }: a histogram of the calls that ended in that time
-  pointSpan: 0, // ms that a point covers at least
-  marks: [], // { at, kind, text, finding }, the oldest first
+  now: 0, // by the member's clock
+  live: [], // { from, to, p50, p99, gap }
   totals: new Map(), // the last figures by member ID
-  findings: new Map(), // when each was last seen, by kind and member
-  term: 0, // of the last known leader
+  from: 0, end: 0, // of the drawn axis
 };
 
 function addCounts(a, b) { return b.map((n, i) => n + (a[i] || 0)); }
@@ -21,8 +19,8 @@ function addCounts(a, b) { return b.map((n, i) => n + (a[i] || 0)); }
 function newCalls(members) {
   let sum = [];
   const totals = new Map();
-  for (const m of members) {
-    const before = timeline.totals.get(m.id), now = counted(m) ? { up: m.figures.up_s, counts: m.figures.latencies } : before;
+  for (const m of members.filter(counted)) {
+    const before = timeline.totals.get(m.id), now = { up: m.figures.up_s, counts: m.figures.latencies };
     totals.set(m.id, now);
     if (!before) continue;
     const restarted = now.up < before.up || now.counts.some((n, i) => n < before.counts[i]);
@@ -30,46 +28,6 @@ function newCalls(members) {
   }
   timeline.totals = totals;
   return sum;
-}
-
-function mergePoints(a, b) { return b ? { from: a.from, to: b.to, counts: b.counts.length ? addCounts(a.counts, b.counts) : a.counts } : a; }
-
-function addPoint(point) {
-  const { points } = timeline, last = points.at(-1);
-  if (last && last.to - last.from < timeline.pointSpan) points[points.length - 1] = mergePoints(last, point);
-  else points.push(point);
-  if (points.length <= POINTS_MAX) return;
-  timeline.points = points.flatMap((p, i) => i % 2 ? [] : [mergePoints(p, points[i + 1])]);
-  timeline.pointSpan = (point.to - timeline.opened) / timeline.points.length;
-}
-
-// addMark drops the oldest finding to make room, and an election only if there is none.
-function addMark(at, kind, text, finding) {
-  const { marks } = timeline;
-  marks.push({ at, kind, text, finding });
-  if (marks.length > MARKS_MAX) marks.splice(Math.max(0, marks.slice(0, -1).findIndex((m) => m.kind !== "election")), 1);
-}
-
-function findingKey(f) { return f.kind + " " + f.member; }
-
-function markEvents(cluster, now) {
-  const leader = cluster.members.find((m) => m.id === cluster.leader);
-  if (leader && timeline.term && cluster.term !== timeline.term) addMark(now, "election", "Election: " + (leader.name || leader.id) + " leads in term " + cluster.term + ".");
-  if (leader) timeline.term = cluster.term;
-  const fresh = cluster.findings.find((f) => !timeline.findings.has(findingKey(f)));
-  if (fresh) addMark(now, fresh.level, fresh.text, fresh); // the most serious of those that began together
-  for (const f of cluster.findings) timeline.findings.set(findingKey(f), now);
-  for (const [name, seen] of timeline.findings) if (now - seen > RECURRENCE) timeline.findings.delete(name);
-}
-
-function updateChart(cluster, now) {
-  now = Math.max(now, timeline.now); // the clock may be set back
-  const counts = newCalls(cluster.members);
-  if (timeline.opened) addPoint({ from: timeline.now, to: now, counts });
-  else timeline.opened = now;
-  timeline.now = now;
-  markEvents(cluster, now);
-  drawChart();
 }
 
 // quantile is in µs, and 0 without calls. Bucket i ends at 2^i µs, and its calls count as spread evenly.
@@ -82,42 +40,75 @@ function quantile(counts, q) {
   return 0;
 }
 
-// linePath has a level for each point, and a gap where no call ended.
-function linePath(values, x, y) {
-  return timeline.points.map((p, i) => values[i] === 0 ? "" :
-    (values[i - 1] ? "V" : "M" + x(p.from) + " ") + y(values[i]) + "H" + x(p.to)).join("");
+function updateChart(cluster, now) {
+  const counts = newCalls(cluster.members), from = timeline.now;
+  const gap = now - from > POLL_GAP && byID("chart").dataset.missed === "true";
+  if (from) timeline.live.push(gap ? { from, to: now, p50: 0, p99: 0, gap } : { from, to: now, p50: quantile(counts, 0.5), p99: quantile(counts, 0.99) });
+  timeline.live = timeline.live.filter((p) => p.from < p.to && p.to <= now && now - p.from <= LIVE_SPAN); // the clock may be set back
+  timeline.now = now;
+  mark(byID("chart"), "data-missed", "false");
+  drawChart();
+}
+
+// chartPoints returns the history's points, and the live ones if they are wide enough to be seen.
+function chartPoints() {
+  const live = past.range === "1h" ? timeline.live : [], until = live.length ? live[0].from : timeline.now;
+  const step = past.history ? 1000 * past.history.step_s : MINUTE;
+  const stored = (past.history ? past.history.points : []).map((p) => {
+    const from = Math.floor(Date.parse(p.at) / step) * step;
+    return { from, to: Math.min(from + step, until), p50: p.p50_us || 0, p99: p.p99_us || 0, minute: Date.parse(p.at) };
+  });
+  return [...stored.filter((p) => p.from < p.to), ...live];
+}
+
+// linePath has a level for each point, and a gap where no call ended or nothing is known.
+function linePath(points, key, x, y) {
+  return points.map((p, i) => {
+    const joined = i > 0 && points[i - 1][key] > 0 && points[i - 1].to === p.from;
+    return p[key] === 0 ? "" : (joined ? "V" : "M" + x(p.from) + " ") + y(p[key]) + "H" + x(p.to);
+  }).join("");
+}
+
+// bands returns the shaded intervals: { from, to, kind, text }.
+function bands(points) {
+  const { incidents = [], gaps = [] } = past.history || {}, of = (s, kind, text) => ({ from: Date.parse(s.from), to: Date.parse(s.to), kind, text });
+  return [...incidents.map((i) => of(i, i.level, i.text)), ...gaps.map((g) => of(g, "gap", "No member has a record of this time.")),
+    ...points.filter((p) => p.gap).map((p) => ({ ...p, kind: "gap", text: "This page got no response." })),
+    ...(past.chosen ? [{ from: past.chosen, to: past.chosen + MINUTE, kind: "chosen", text: "The chosen minute" }] : [])];
 }
 
 function drawChart() {
-  const chart = byID("chart"), width = chart.clientWidth, { points, marks, opened, now } = timeline;
-  if (width === 0) return; // another view is shown
-  const p50 = points.map((p) => quantile(p.counts, 0.5)), p99 = points.map((p) => quantile(p.counts, 0.99));
-  const used = [...p50, ...p99].filter((us) => us > 0), floor = CHART.height - CHART.bottom;
+  const chart = byID("chart"), width = chart.clientWidth, points = chartPoints(), floor = CHART.height - CHART.bottom;
+  if (width === 0 || !timeline.now) return; // another view is shown
+  const used = points.flatMap((p) => [p.p50, p.p99]).filter((us) => us > 0);
   const low = used.length ? Math.floor(Math.log10(Math.min(...used))) : 3; // the axis has powers of ten
   const high = Math.max(low + 1, Math.ceil(Math.log10(Math.max(1, ...used))));
-  const end = Math.max(now, opened + CHART.spanMin);
-  const x = (at) => (CHART.left + (width - CHART.left - 6) * (at - opened) / (end - opened)).toFixed(1);
+  const from = points.length ? points[0].from : timeline.now, end = Math.max(timeline.now, from + CHART.spanMin);
+  Object.assign(timeline, { from, end });
+  const x = (at) => (CHART.left + (width - CHART.left - 6) * (Math.min(Math.max(at, from), end) - from) / (end - from)).toFixed(1);
   const y = (us) => (floor - (floor - CHART.top) * (Math.log10(us) - low) / (high - low)).toFixed(1);
-  const parts = [];
+  const parts = bands(points).map((b) => make("rect", { class: "band", "data-kind": b.kind, x: x(b.from), y: CHART.top,
+    width: Math.max(2, x(b.to) - x(b.from)).toFixed(1), height: floor - CHART.top }, make("title", {}, b.text)));
   for (let power = low; power <= high; power++) {
     parts.push(make("path", { class: "grid", d: `M${CHART.left} ${y(10 ** power)}H${x(end)}` }),
       make("text", { x: CHART.left - 6, y: y(10 ** power), dy: 4, "text-anchor": "end" }, duration(10 ** power).replace(".0", "")));
   }
-  chart.replaceChildren(...parts,
-    make("text", { x: CHART.left, y: CHART.height - 2 }, clockTime(new Date(opened))),
-    make("text", { x: x(end), y: CHART.height - 2, "text-anchor": "end" }, clockTime(new Date(end))),
-    ...[...marks.filter((m) => m.kind !== "election"), ...marks.filter((m) => m.kind === "election")] // which stay on top
-      .map((m) => make("path", { class: "mark", "data-kind": m.kind, d: `M${x(m.at)} ${floor}V8l-4 -7h8l-4 7` }, make("title", {}, markText(m)))),
-    make("path", { class: "p99", d: linePath(p99, x, y) }), make("path", { class: "p50", d: linePath(p50, x, y) }));
-  put(byID("chart-p50"), p50.at(-1) ? estimate(p50.at(-1)) : "–");
-  put(byID("chart-p99"), p99.at(-1) ? estimate(p99.at(-1)) : "–");
-  replaceItems(byID("chart-marks"), marks.slice(-MARKS_LISTED).map((m) => make("li", { "data-kind": m.kind, title: m.text }, listedText(m))));
+  const events = past.history ? past.history.events.filter((e) => Date.parse(e.at) >= from) : [];
+  replaceItems(chart, [...parts,
+    make("text", { x: CHART.left, y: CHART.height - 2 }, dateTime(from)),
+    make("text", { x: x(end), y: CHART.height - 2, "text-anchor": "end" }, dateTime(end)),
+    ...[...events.filter((e) => e.kind !== "election"), ...events.filter((e) => e.kind === "election")] // which stay on top
+      .map((e) => make("path", { class: "mark", "data-kind": e.kind, d: `M${x(Date.parse(e.at))} ${e.kind === "election" ? floor : 8}V8l-4 -7h8l-4 7` }, make("title", {}, eventText(e)))),
+    make("path", { class: "p99", d: linePath(points, "p99", x, y) }), make("path", { class: "p50", d: linePath(points, "p50", x, y) })]);
+  const latest = past.minute ? { p50: past.minute.p50_us, p99: past.minute.p99_us } : timeline.live.at(-1) || {};
+  put(byID("chart-p50"), latest.p50 ? estimate(latest.p50) : "–");
+  put(byID("chart-p99"), latest.p99 ? estimate(latest.p99) : "–");
 }
 
-// listedText does not repeat a finding that the banner still shows.
-function listedText(m) {
-  const lasts = m.finding && timeline.findings.get(findingKey(m.finding)) === timeline.now;
-  return markText(lasts ? { ...m, text: "Finding “" + m.finding.kind + "”, as shown above." } : m);
+// minuteAt returns the minute under a pointer. Where a point stands for several minutes, that is the worst of them.
+function minuteAt(event) {
+  const box = byID("chart").getBoundingClientRect(), share = (event.clientX - box.left - CHART.left) / (box.width - CHART.left - 6);
+  const at = Math.min(timeline.from + Math.max(share, 0) * (timeline.end - timeline.from), timeline.now);
+  const point = chartPoints().find((p) => p.minute && p.from <= at && at < p.to);
+  return point ? point.minute : Math.floor(at / MINUTE) * MINUTE;
 }
-
-function markText(m) { return clockTime(new Date(m.at)) + " " + m.text; }

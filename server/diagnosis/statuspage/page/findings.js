@@ -3,7 +3,7 @@
 function drawFinding(f) {
   const item = make("li", { "data-level": f.level, "data-kind": f.kind }), end = f.text.indexOf(". ") + 1 || f.text.length;
   item.append(f.text.slice(0, end), make("span", { class: "detail" }, f.text.slice(end))); // only one sentence stands out
-  if (f.runbook) item.append(" ", make("a", { href: "pipeline/runbooks#" + f.runbook.split("#")[1] }, "Runbook"));
+  if (f.runbook) item.append(" ", newTab("pipeline/runbooks#" + f.runbook.split("#")[1], "Runbook"));
   if (f.commands) item.append(make("pre", { tabindex: "0" }, f.commands.join("\n")));
   return item;
 }
@@ -19,8 +19,6 @@ function updateFindings(cluster) {
   const headline = make("li", { "data-bottleneck": cluster.advice.concern || cluster.advice.bottleneck }, cluster.headline);
   showVerdict(level, { ok: "OK", warn: "Warning", bad: "Problem" }[level], found.length ? shown.map(drawFinding) : [headline], folded.map(drawFinding));
 }
-
-function clockTime(date) { return date.toLocaleTimeString([], { hour12: false }); }
 
 // showSilence replaces the findings while this page's member does not respond. last is its latest response, if any.
 function showSilence(last, reason) {
@@ -42,13 +40,4 @@ function showVerdict(level, title, items, delays = []) {
   replaceItems(byID("delays-list"), delays);
   put(byID("delays-count"), plural(delays.length, "more delay"));
   byID("delays").hidden = delays.length === 0;
-}
-
-// replaceItems leaves unchanged items in place, and so keeps the user's selection.
-function replaceItems(list, items) {
-  while (list.children.length > items.length) list.lastChild.remove();
-  items.forEach((item, i) => {
-    if (!list.children[i]) list.append(item);
-    else if (!list.children[i].isEqualNode(item)) list.children[i].replaceWith(item);
-  });
 }

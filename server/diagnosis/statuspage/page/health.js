@@ -39,7 +39,7 @@ function stateCell(m, cluster) {
   return [h.defragmenting ? "defragmenting" : h.state, STATE_LEVELS[h.state]];
 }
 
-function uptimeCell(m) { return m.reach === "live" && m.figures ? [span(m.figures.up_s), ""] : ["unknown", "none"]; }
+function uptimeCell(m) { return m.figures ? [span(m.figures.up_s), ""] : ["unknown", "none"]; }
 
 function tolerance(h) {
   const n = h.failures_tolerated;

@@ -1,4 +1,4 @@
-// Slow requests, watchers, clients.
+// Slow requests and watchers.
 
 const SLOW_LISTED = 12;
 
@@ -17,18 +17,23 @@ function updateSlowCount({ calls, members }) {
   put(byID("slow-calls"), calls ? calls.text : "");
 }
 
+function slowKey(r) { return [r.at, r.member, r.method, r.took_ns].join(" "); }
+
+// updateSlow leaves the list alone while a request is open, and keeps the one that has the focus.
 function updateSlow(members) {
-  const list = byID("slow"), all = slowOf(members);
-  const shape = JSON.stringify(all.map((r) => [r.at, r.method, r.member, r.took_ns]));
-  if (list.dataset.shape === shape) return;
-  list.dataset.shape = shape;
-  const open = new Set([...list.querySelectorAll("details[open]")].map((d) => d.dataset.key));
-  if (all.length === 0) {
-    list.replaceChildren(make("li", { class: "none" }, "No request has been slower than --trace-slow."));
-    byID("slow-legend").replaceChildren();
-    return;
+  const list = byID("slow"), all = slowOf(members), held = Boolean(list.querySelector("details[open]"));
+  byID("slow-held").hidden = !held;
+  if (held) return;
+  const keys = all.map(slowKey), shown = new Map([...list.children].map((item) => [item.dataset.key, item]));
+  for (const [key, item] of shown) if (!keys.includes(key) && !item.contains(document.activeElement)) item.remove();
+  let previous = null;
+  for (const r of all) {
+    const item = shown.get(slowKey(r)) || drawSlow(r);
+    if (!item.isConnected) list.insertBefore(item, previous ? previous.nextSibling : list.firstChild);
+    previous = item;
   }
-  list.replaceChildren(...all.map((r) => drawSlow(r, open)));
+  byID("slow-none").hidden = list.children.length > 0;
+  byID("slow-legend").hidden = all.length === 0;
   const used = new Set(all.flatMap((r) => r.parts.map((p) => p.name)));
   byID("slow-legend").replaceChildren(...[...used].map((name) => { const i = make("i", {}); i.style.setProperty("--c", partColor(name)); return make("span", {}, i, partLabel(name)); }));
   const stripes = make("i", { "data-guilty": "true" });
@@ -46,8 +51,8 @@ function guiltyParts(record) {
   return longest(waits);
 }
 
-function drawSlow(r, open) {
-  const key = r.at + r.member + r.method, us = (ns) => duration(ns / 1000);
+function drawSlow(r) {
+  const us = (ns) => duration(ns / 1000);
   const fall = make("span", { class: "fall", role: "img", "aria-label": r.parts.map((p) => p.name + " " + us(p.took_ns)).join(", ") });
   const guilty = guiltyParts(r);
   for (const p of r.parts) {
@@ -58,7 +63,7 @@ function drawSlow(r, open) {
   }
   const blame = make("span", { class: "blame" }, partLabel(r.blame) + (r.where && r.where !== r.member ? " on " + r.where : ""));
   blame.style.setProperty("--c", r.parts.some((p) => p.name === r.blame) || PARTS.includes(r.blame) ? partColor(r.blame) : "var(--c-other)");
-  const summary = make("summary", {}, make("span", { class: "at quiet" }, new Date(r.at).toLocaleTimeString([], { hour12: false })),
+  const summary = make("summary", {}, make("span", { class: "at quiet" }, dateTime(Date.parse(r.at))),
     make("span", {}, r.method.slice(r.method.lastIndexOf("/") + 1), make("span", { class: "quiet" }, " on " + r.member)),
     make("span", { class: "took" }, us(r.took_ns)), blame, fall);
   const rows = r.parts.map((p) => {
@@ -68,24 +73,28 @@ function drawSlow(r, open) {
       make("td", { class: "num" }, Math.round(100 * p.took_ns / r.took_ns) + " %"), make("td", { class: "num" }, p.depth ? String(p.depth) : ""), make("td", { class: "num" }, p.count ? String(p.count) : ""));
   });
   const head = make("tr", {}, ...["part", "start", "duration", "share", "queue depth", "batch size"].map((t, i) => make("th", { scope: "col", class: i ? "num" : "" }, t)));
-  const about = [r.code, r.client, r.user, r.index ? "index " + r.index : "", r.revision ? "revision " + r.revision : "", r.bytes ? bytes(r.bytes) : "", r.trace ? "trace " + r.trace : ""].filter(Boolean).join(" · ");
-  const details = make("details", { "data-key": key }, summary, make("p", { class: "quiet" }, about), make("table", { class: "parts" }, make("thead", {}, head), make("tbody", {}, ...rows)));
-  details.open = open.has(key);
-  return make("li", { "data-blame": r.blame }, details);
+  const about = [r.code, r.client, r.user, r.index ? "index " + r.index : "", r.revision ? "revision " + r.revision : "", r.bytes ? bytes(r.bytes) : ""].filter(Boolean).join(" · ");
+  const trace = r.trace ? [" · trace ", r.trace_url ? newTab(r.trace_url, r.trace) : r.trace] : [];
+  const details = make("details", {}, summary, make("p", { class: "quiet" }, about, ...trace), make("table", { class: "parts" }, make("thead", {}, head), make("tbody", {}, ...rows)));
+  return make("li", { "data-blame": r.blame, "data-key": slowKey(r) }, details);
+}
+
+// drawList returns a table. A row has cells, of which the first texts are not numbers, and may have a bar of some share.
+function drawList(heads, rows) {
+  const hasBars = rows[0].share !== undefined;
+  const body = rows.map((r) => {
+    const cells = r.cells.map((c, n) => make("td", { class: n < r.texts ? "" : "num" }, c)), bar = make("i", {});
+    bar.style.width = 100 * r.share + "%";
+    if (hasBars) cells.push(make("td", {}, make("div", { class: "bar", "aria-hidden": "true" }, bar)));
+    return make("tr", { "data-level": r.level || "" }, ...cells);
+  });
+  const head = make("tr", {}, ...heads.map((h, n) => make("th", { scope: "col", class: n < rows[0].texts ? "" : "num" }, h)));
+  if (hasBars) head.append(make("td", {}));
+  return make("table", { class: "list" }, make("thead", {}, head), make("tbody", {}, ...body));
 }
 
 function listOf(target, heads, rows, none) {
-  const shape = JSON.stringify(rows.map((r) => r.cells));
-  if (target.dataset.shape === shape) return;
-  target.dataset.shape = shape;
-  if (rows.length === 0) { target.replaceChildren(make("p", { class: "quiet" }, none)); return; }
-  const body = rows.map((r) => {
-    const i = make("i", {});
-    i.style.width = 100 * r.share + "%";
-    return make("tr", { "data-level": r.level || "" }, ...r.cells.map((c, n) => make("td", { class: n < r.texts ? "" : "num" }, c)), make("td", {}, make("div", { class: "bar", "aria-hidden": "true" }, i)));
-  });
-  const head = make("tr", {}, ...heads.map((h, n) => make("th", { scope: "col", class: n < rows[0].texts ? "" : "num" }, h)), make("td", {}));
-  target.replaceChildren(make("table", { class: "list" }, make("thead", {}, head), make("tbody", {}, ...body)));
+  replaceItems(target, [rows.length ? drawList(heads, rows) : make("p", { class: "quiet" }, none)]);
 }
 
 const CLASSES = { live: "up to date", future: "waiting for a future revision", scanning: "reading history", blocked: "blocked by the client", compacted: "compacted" };
@@ -100,22 +109,6 @@ function updateWatch(members) {
     }
   }
   listOf(byID("watch"), ["member", "state", "watchers", "revisions behind"], rows, "No watchers.");
-}
-
-function updateClients(members) {
-  const all = new Map();
-  for (const m of members) {
-    for (const c of (m.figures && m.figures.clients) || []) {
-      const key = c.host + "\n" + (c.user || ""), sum = all.get(key) || { host: c.host, user: c.user || "", requests: 0, received: 0, sent: 0 };
-      sum.requests += c.requests; sum.received += c.received_bytes; sum.sent += c.sent_bytes;
-      all.set(key, sum);
-    }
-  }
-  const list = [...all.values()].sort((a, b) => b.requests - a.requests).slice(0, 10), most = Math.max(1, ...list.map((c) => c.requests));
-  const named = list.some((c) => c.user);
-  listOf(byID("clients"), ["host", ...(named ? ["user"] : []), "requests", "received", "sent"], list.map((c) => ({
-    cells: [c.host, ...(named ? [c.user] : []), count(c.requests), bytes(c.received), bytes(c.sent)], texts: named ? 2 : 1, share: c.requests / most,
-  })), "No requests in the last minute.");
 }
 
 function updateTraces(members) {

@@ -71,7 +71,7 @@ function updateTanks(name, members) {
   const { fills } = drawn.nodes[name], { places, tank: full } = drawn.layout;
   const sum = { level: "ok", rate: 0, held: 0, holder: "" };
   fills.forEach((tank, i) => {
-    const m = members[i], live = m.figures && m.reach === "live";
+    const m = members[i], live = Boolean(m.figures);
     mark(tank.previousSibling, "data-reach", m.reach);
     const own = live ? m.figures.mailboxes.filter((b) => b.stage === name) : [];
     const stage = live && m.figures.stages.find((s) => s.name === name);
@@ -101,18 +101,18 @@ function boxTime(name, request, rate) {
   return us > 0 ? duration(us) + " · " + percent(us / request.mean_us) : "no wait";
 }
 
-function updateMap({ members, mean_request: request }) {
+function updateMap({ members, mean_request: request, past: minute }) {
   const names = members.map((m) => m.name).join(", "), layout = matchMedia("(max-width: 760px)").matches ? NARROW : WIDE;
   if (drawn.members !== names || drawn.layout !== layout) drawMap(layout, members);
   Object.assign(drawn, { members: names, layout });
-  const calls = members.filter(counted).reduce((sum, m) => sum + m.figures.load.n / Math.max(m.figures.window_s, 1), 0);
-  put(byID("map-legend"), (request ? "Mean time per request, at " + count(calls) + " a second. " : "") + "Bars: mailboxes of " + names + ".");
+  const calls = minute ? (minute.reads || 0) + (minute.writes || 0) : members.filter(counted).reduce((sum, m) => sum + m.figures.load.n / Math.max(m.figures.window_s, 1), 0);
+  put(byID("map-legend"), (request ? "Mean time per request, at " + count(calls) + " a second. " : "") + (minute ? "" : "Bars: mailboxes of " + names + "."));
   const longest = longestStep(request), told = [];
   for (const name in layout.places) {
     const node = drawn.nodes[name], { level, rate, held, holder } = updateTanks(name, members);
     mark(node.g, "data-level", level);
     mark(node.g, "data-longest", String(Boolean(longest) && boxOfStep(longest) === name));
-    put(node.sub, held > STUCK ? holder + " stuck " + duration(held) : boxTime(name, request, rate));
+    put(node.sub, held > STUCK ? holder + " stuck " + duration(held) : boxTime(name, request, minute ? minute.writes : rate));
     const flow = { rpc: calls, propose: Math.min(calls, rate) }[name] ?? rate; // propose also gets ticks
     if (drawn.flows[name]) mark(drawn.flows[name], "data-rate", flow < 0.5 ? "0" : flow < 50 ? "1" : flow < 2000 ? "2" : "3");
     told.push(name + " " + (level === "ok" ? "is normal" : level === "warn" ? "is slow" : "is stuck") + ", " + node.sub.textContent);

@@ -1,39 +1,56 @@
-// The page itself: it asks every second, and draws what it is told.
+// The page itself: it asks for the figures every second, and draws them.
 
-const POLL = 1000; // ms between two questions
+const POLL = 1000; // ms between two requests
 const HIDDEN_POLL = 10000; // the same in a background tab, whose title must stay true
 const SILENT_AFTER = 2; // failed requests in a row
-const state = { token: "", paused: false, timer: 0, asking: false, failures: 0, last: null };
+const OVERDUE = 2000; // ms after which a pending request makes the figures old
+const state = { paused: false, timer: 0, asking: false, failures: 0, last: null };
 
 function pulse(kind, text) {
   mark(byID("pulse"), "data-state", kind);
   put(byID("pulse-text"), text);
 }
 
+// withCurrentFigures removes the figures of members that have not responded, so that no view takes them for current.
+function withCurrentFigures(cluster) {
+  return { ...cluster, members: cluster.members.map((m) => m.reach === "live" ? m : { ...m, figures: undefined }) };
+}
+
+function showHeader(cluster, current) {
+  const leader = cluster.members.find((m) => m.id === cluster.leader);
+  const standing = current ? [leader ? "leader " + (leader.name || leader.id) : "no leader", "term " + cluster.term] : ["leader unknown"];
+  put(byID("cluster"), [plural(cluster.members.length, "member"), ...standing, "cluster " + cluster.cluster].join(" · "));
+}
+
 function show(cluster) {
   byID("main").hidden = false;
   byID("login").hidden = true;
-  const leader = cluster.members.find((m) => m.id === cluster.leader);
-  put(byID("cluster"), [plural(cluster.members.length, "member"), leader ? "leader " + (leader.name || leader.id) : "no leader",
-    "term " + cluster.term, "cluster " + cluster.cluster].join(" · "));
+  showHeader(cluster, true);
   updateFindings(cluster);
   mark(byID("main"), "data-figures", "live");
   updateHealth(cluster);
   updateCapacity(cluster.members);
   updateQuotas(cluster);
   updateTraces(cluster.members);
-  updateAdvice(cluster, state.token);
-  updateMap(cluster);
-  updateSteps(cluster);
-  updateChart(cluster, Date.now());
+  updateFlow(cluster);
+  updateChart(cluster, Date.parse(cluster.at));
+  updateHistory(cluster);
   updateStages(cluster);
+  updateSettings(cluster);
   updateSlowCount(cluster);
   updateSlow(cluster.members);
   updateWatch(cluster.members);
   updateMemory(cluster.members);
-  updateClients(cluster.members);
-  updateUsage(state.token);
-  put(byID("note"), "A mailbox’s bar shows its depth, and the tick its high-water mark. “wait” and “service” are p50 · p99.");
+  updateTop();
+  updateUsage();
+}
+
+// updateFlow draws the present, or the minute that was chosen in the chart.
+function updateFlow(cluster) {
+  const shown = past.minute ? asCluster(past.minute) : cluster;
+  updateMap(shown);
+  updateSteps(shown);
+  updateAdvice(shown);
 }
 
 function updateStages(cluster) {
@@ -41,30 +58,31 @@ function updateStages(cluster) {
   updateTable(cluster, byID("idle").checked);
 }
 
-// redrawFlow fits the pictures to a new width.
+// redrawFlow fits the pictures to a new width or minute.
 function redrawFlow() {
   if (!state.last) return;
-  updateMap(state.last.cluster);
+  updateFlow(state.last.cluster);
   drawChart();
 }
 
 async function ask() {
   if (state.asking) return;
   state.asking = true;
-  const began = performance.now();
+  const began = performance.now(), overdue = setTimeout(() => state.paused || showOld("the request is still pending"), OVERDUE);
   let cluster = null, failure = null;
   try {
-    const headers = state.token ? { Authorization: state.token } : {};
-    const answer = await fetch("pipeline.json", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(5000) });
-    if (answer.status === 401) {
-      logIn(state.token ? "This user does not have the root role, or the login has expired." : "", answer.headers.get("Sluice-No-Login"));
+    const response = await get("pipeline.json", 5000);
+    if (response.status === 401) {
+      await showLogin(response);
+      if (!document.hidden) next(LOGIN_POLL);
       return;
     }
-    if (!answer.ok) throw new Error((await answer.text()).slice(0, 200));
-    cluster = await answer.json();
+    if (!response.ok) throw new Error((await response.text()).slice(0, 200));
+    cluster = withCurrentFigures(await response.json());
   } catch (e) {
     failure = e;
   } finally {
+    clearTimeout(overdue);
     state.asking = false;
   }
   if (state.paused) return;
@@ -77,13 +95,23 @@ async function ask() {
   next(Math.max(100, (document.hidden ? HIDDEN_POLL : POLL) - (performance.now() - began)));
 }
 
+function showNoResponse() { pulse("lost", "no response" + (state.last ? " for " + span((Date.now() - state.last.at) / 1000) : "")); }
+
 // fail handles a failed request. One that has timed out has taken as long as several others.
 function fail(e) {
-  const reason = e.name === "TimeoutError" ? "the request timed out" : e.name === "TypeError" ? "the connection failed" : e.message.trim();
-  pulse("lost", "no response" + (state.last ? " for " + span((Date.now() - state.last.at) / 1000) : ""));
+  showNoResponse();
   if (++state.failures < SILENT_AFTER && e.name !== "TimeoutError") return;
+  showOld(e.name === "TimeoutError" ? "the request timed out" : e.name === "TypeError" ? "the connection failed" : e.message.trim());
+}
+
+// showOld dims everything, because this page's member does not respond.
+function showOld(reason) {
+  if (!byID("login").hidden) return;
+  showNoResponse();
+  mark(byID("chart"), "data-missed", "true");
   byID("main").hidden = false;
   mark(byID("main"), "data-figures", state.last ? "old" : "none");
+  if (state.last) showHeader(state.last.cluster, false);
   showSilence(state.last, reason);
 }
 
@@ -100,35 +128,6 @@ function next(wait) {
   if (!state.paused) state.timer = setTimeout(ask, wait);
 }
 
-// logIn shows the form, unless the member has said why no login can work here.
-function logIn(why, impossible) {
-  state.token = "";
-  byID("main").hidden = true;
-  byID("login").hidden = false;
-  byID("login-form").hidden = Boolean(impossible);
-  pulse("wait", "waiting for a login");
-  document.title = "Log in · Sluice";
-  put(byID("login-error"), impossible || why);
-}
-
-async function authenticate(event) {
-  event.preventDefault();
-  const body = JSON.stringify({ name: byID("user").value, password: byID("password").value });
-  try {
-    const answer = await fetch("v3/auth/authenticate", { method: "POST", body, cache: "no-store", credentials: "omit" });
-    if (answer.status === 404) throw new Error("This address has no login: open the page on a client URL.");
-    const told = await answer.json();
-    if (!answer.ok) throw new Error(told.message || "The login was refused.");
-    state.token = told.token;
-    byID("password").value = "";
-    put(byID("login-error"), "");
-    ask();
-  } catch (e) {
-    put(byID("login-error"), e.message);
-  }
-}
-
-byID("login-form").addEventListener("submit", authenticate);
 byID("pause").addEventListener("click", () => {
   state.paused = !state.paused;
   mark(byID("pause"), "aria-pressed", String(state.paused));

@@ -3,7 +3,7 @@
 const STEPS_SHOWN = 7; // the shorter ones share a row
 
 // counted reports whether a member's calls are in the mean request and the chart.
-function counted(m) { return m.reach === "live" && Boolean(m.figures && m.figures.load); }
+function counted(m) { return Boolean(m.figures && m.figures.load); }
 
 function byLength(steps) { return [...steps].sort((a, b) => b.mean_us - a.mean_us); }
 
@@ -27,7 +27,7 @@ function drawStep(step, start, request) {
     make("span", { class: "num" }, duration(step.mean_us)), make("span", { class: "num" }, percent(share)));
 }
 
-function updateSteps({ members, mean_request: request }) {
+function updateSteps({ members, mean_request: request, past: minute }) {
   const steps = request ? request.steps : [];
   const shown = byLength(steps).slice(0, STEPS_SHOWN).filter((s) => s.mean_us >= request.mean_us / 200);
   const rows = steps.filter((s) => shown.includes(s));
@@ -39,7 +39,7 @@ function updateSteps({ members, mean_request: request }) {
     start += step.mean_us;
     return row;
   }));
-  const missing = members.filter((m) => !counted(m)).map((m) => m.name || m.id);
-  put(byID("steps-note"), (request ? "The time between client and member is not included." : "No request has finished in the last ten seconds.") +
+  const missing = members.filter((m) => minute ? m.reach !== "live" : !counted(m)).map((m) => m.name || m.id);
+  put(byID("steps-note"), (request ? "The time between client and member is not included." : "No request has finished in " + (minute ? "that minute." : "the last ten seconds.")) +
     (missing.length ? " Calls to " + missing.join(", ") + " are not counted." : ""));
 }

@@ -95,8 +95,8 @@ function updateTable(cluster, idle) {
       mark(c.td, "data-reach", m.reach);
       if (!m.figures) { blank(c); continue; }
       if (row.kind === "stage" && row.name === "archive") updateArchive(c, archiveOf(m));
-      else if (row.kind === "stage") updateStage(c, m.figures, stageOf(m.figures, row.name), m.reach);
-      else updateBox(c, boxOf(m.figures, row.name), m.reach);
+      else if (row.kind === "stage") updateStage(c, m.figures, stageOf(m.figures, row.name));
+      else updateBox(c, boxOf(m.figures, row.name));
     }
   }
 }
@@ -128,9 +128,9 @@ function facts(e, list) {
   e.replaceChildren(...list.flatMap(([word, figure]) => [make("span", {}, word + " ", make("b", {}, figure)), " "]));
 }
 
-function updateBox(c, box, reach) {
+function updateBox(c, box) {
   if (!box) { blank(c); return; }
-  const level = reach === "live" ? boxLevel(box) : "ok";
+  const level = boxLevel(box);
   mark(c.root, "data-level", level);
   c.bar.style.width = 100 * filled(box) + "%";
   c.high.style.left = "calc(" + 100 * Math.min(1, box.high_water / Math.max(box.capacity, 1)) + "% - 2px)";
@@ -138,7 +138,7 @@ function updateBox(c, box, reach) {
   mark(c.root, "title", "high water " + box.high_water + ", " + bytes(box.bytes) + " queued, " + count(box.batch) + " per batch");
   put(c.rate, box.rate > 0 ? count(box.rate) + "/s" : "–");
   facts(c.rest, box.wait.n === 0 ? [] : [["wait", pair(box.wait)], ...(box.rejected > 0 ? [["rejected", count(box.rejected) + "/s"]] : [])]);
-  put(c.alert, reach === "live" && box.oldest_us > STUCK ? "oldest message: " + duration(box.oldest_us) : "");
+  put(c.alert, box.oldest_us > STUCK ? "oldest message: " + duration(box.oldest_us) : "");
 }
 
 // stageOf is a stage's figures. The network has no batches of its own to tell of, only what is sent.
@@ -148,21 +148,21 @@ function stageOf(figures, name) {
   return { name, rate: figures.mailboxes.filter((b) => b.stage === "peer").reduce((sum, b) => sum + b.rate, 0) };
 }
 
-function updateStage(c, figures, stage, reach) {
+function updateStage(c, figures, stage) {
   if (!stage) { blank(c); return; }
   if (stage.name === "clients") { updateRequests(c, figures); return; }
   if (stage.name === "peer") { facts(c.rest, [["sends", count(stage.rate) + "/s"]]); return; }
-  const level = reach === "live" ? stageLevel(figures, stage) : "ok", held = inHand(figures, stage.name);
+  const level = stageLevel(figures, stage), held = inHand(figures, stage.name);
   mark(c.root, "data-level", level);
   c.bar.style.width = 100 * stage.busy + "%";
   const list = stage.service.n === 0 ? [["idle", ""]] : [["service", pair(stage.service)], ["batch", count(stage.batch)], ["busy", Math.round(100 * stage.busy) + " %"]];
   if (stage.fsync && stage.fsync.n > 0) list.push(["fsync", pair(stage.fsync)]);
   if (stage.fsync_mean_us) list.push(["mean fsync", duration(stage.fsync_mean_us)]);
-  if (stage.name === "replicate" && figures.quorum.n > 0) list.push(["quorum", pair(figures.quorum)]);
+  if (stage.name === "replicate" && figures.quorum.n > 0) list.push(["wait for followers after own sync", pair(figures.quorum)]);
   if (stage.name === "propose") list.push(...inTurn(figures, "client"));
   facts(c.rest, list);
   const worst = Math.max(stage.service.worst_us, stage.fsync ? stage.fsync.worst_us : 0);
-  put(c.alert, reach !== "live" ? "" : held > STUCK ? "on one batch for " + duration(held) : level !== "ok" && worst > SLOW ? "over " + duration(worst / 2) + " for one batch" : "");
+  put(c.alert, held > STUCK ? "on one batch for " + duration(held) : level !== "ok" && worst > SLOW ? "over " + duration(worst / 2) + " for one batch" : "");
 }
 
 // inTurn tells what waits for its client's turn.
@@ -182,7 +182,7 @@ function updateHead(h, m, cluster) {
   const f = m.figures, tags = [];
   if (m.id === cluster.leader) tags.push(["leader", "leader"]);
   else if (m.learner) tags.push(["learner", "learner"]);
-  else if (f && m.reach === "live") tags.push([f.raft.state, f.raft.state]);
+  else if (f) tags.push([f.raft.state, f.raft.state]);
   if (m.reach === "late") tags.push(["late", "no response for " + duration(m.age_ms * 1000)]);
   if (m.reach === "silent") tags.push(["silent", m.why]);
   if (m.reach === "foreign") tags.push(["foreign", m.why]);

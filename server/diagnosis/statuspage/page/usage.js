@@ -1,24 +1,18 @@
 // Usage by prefix. Key names are not part of pipeline.json, so the table has its own request, which only client URLs serve.
 
 const USAGE_POLL = 5000; // ms between two requests
-let usageDue = 0;
 let usageDenied = null; // the token that may not see key names; every further request would be logged as a denial
 
-async function updateUsage(token) {
-  if (performance.now() < usageDue || usageDenied === token) return;
-  usageDue = Infinity;
+const pollUsage = throttled(async () => {
   let note;
   try {
-    const headers = token ? { Authorization: token } : {};
-    const response = await fetch("admin/usage", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(10000) });
+    const { token } = session, response = await get("admin/usage");
     if (response.status === 404) {
-      put(byID("usage-note"), "Key names are shown only on a client URL.");
+      session.hasAdmin = false;
       return;
     }
     if (response.status === 401) {
-      put(byID("usage-note"), "Key names need the root role.");
       usageDenied = token;
-      usageDue = 0;
       return;
     }
     const report = await response.json();
@@ -31,7 +25,12 @@ async function updateUsage(token) {
     note = "The table is out of date: " + e.message;
   }
   put(byID("usage-note"), note);
-  usageDue = performance.now() + USAGE_POLL;
+});
+
+function updateUsage() {
+  if (!session.hasAdmin) put(byID("usage-note"), "Key names are shown only on a client URL.");
+  else if (usageDenied === session.token) put(byID("usage-note"), "Key names need the root role.");
+  else pollUsage(USAGE_POLL);
 }
 
 function showUsage(report) {

@@ -85,3 +85,36 @@ function byID(id) { return document.getElementById(id); }
 function put(e, text) { if (e.textContent !== text) e.textContent = text; }
 
 function mark(e, name, value) { if (e.getAttribute(name) !== value) e.setAttribute(name, value); }
+
+function clockTime(date) { return date.toLocaleTimeString([], { hourCycle: "h23" }); }
+
+// dateTime formats a time in ms, with its date unless that is today's.
+function dateTime(ms) {
+  const date = new Date(ms), today = date.toDateString() === new Date().toDateString();
+  return (today ? "" : date.toLocaleDateString([], { month: "short", day: "numeric" }) + " ") + clockTime(date);
+}
+
+// newTab is a link that keeps this page open, with its chart and its login.
+function newTab(href, text) { return make("a", { href, target: "_blank", rel: "noreferrer" }, text); }
+
+// replaceItems gives an element new children. It changes the old ones in place where it can, which keeps the focus and
+// the user's selection.
+function replaceItems(parent, items) {
+  while (parent.childNodes.length > items.length) parent.lastChild.remove();
+  items.forEach((item, i) => {
+    const old = parent.childNodes[i];
+    if (!old) parent.append(item);
+    else if (old.nodeName !== item.nodeName) old.replaceWith(item);
+    else if (old.nodeType === Node.TEXT_NODE) put(old, item.data);
+    else if (!old.isEqualNode(item)) patch(old, item);
+  });
+}
+
+function patch(old, item) {
+  for (const name of old.getAttributeNames()) if (!item.hasAttribute(name)) old.removeAttribute(name);
+  for (const { name, value } of item.attributes) {
+    if (name === "style") old.style.cssText = value; // the page's policy forbids setting the attribute
+    else mark(old, name, value);
+  }
+  replaceItems(old, [...item.childNodes]);
+}

@@ -22,14 +22,11 @@ func Keys(ctx context.Context) bool {
 	return ok && *on
 }
 
-const (
-	rulesSetting = "admission-shares" // the only setting that names keys
-	hidden       = "(hidden)"
-)
+const hidden = "(hidden)"
 
 // Settings removes key names from values, if the request must not see them.
 func Settings(ctx context.Context, values []settings.Value) []settings.Value {
-	i := slices.IndexFunc(values, func(v settings.Value) bool { return v.Name == rulesSetting })
+	i := slices.IndexFunc(values, func(v settings.Value) bool { return v.Name == settings.Rules })
 	if i < 0 || !Keys(ctx) {
 		return values
 	}
@@ -51,7 +48,7 @@ func Settings(ctx context.Context, values []settings.Value) []settings.Value {
 func Args(args []string) []string {
 	shown := slices.Clone(args)
 	for i, arg := range args {
-		for _, name := range []string{rulesSetting, "initial-cluster-token"} {
+		for _, name := range []string{settings.Rules, "initial-cluster-token"} {
 			if before, _, found := strings.Cut(arg, name+"="); found { // also within --tune
 				shown[i] = before + name + "=" + hidden
 			} else if i > 0 && strings.HasSuffix(args[i-1], "-"+name) {

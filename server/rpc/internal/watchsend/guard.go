@@ -33,6 +33,7 @@ var errReopen = status.Error(codes.Unavailable, "etcdserver: authentication has 
 // grant is the permission on which a watcher depends.
 type grant struct {
 	user     auth.Principal
+	caller   string // the user who created the watcher, or empty; it never changes
 	key, end []byte
 	ended    bool // the client was or will be told that the watcher is cancelled
 }
@@ -43,6 +44,13 @@ type permissions interface {
 	RecheckRange(user auth.Principal, key, end []byte) error
 }
 
+// unchecked are the permissions without Config.Recheck.
+type unchecked struct{}
+
+func (unchecked) Enabled() bool { return false }
+
+func (unchecked) RecheckRange(auth.Principal, []byte, []byte) error { return nil }
+
 // FirstKey returns the start of a watch's range for a permission check. An empty key means the smallest key.
 func FirstKey(key []byte) []byte {
 	if len(key) == 0 {
@@ -51,7 +59,7 @@ func FirstKey(key []byte) []byte {
 	return key
 }
 
-// guard cancels the watchers of one stream that lose their permission.
+// guard follows the watchers of one stream, and cancels those that lose their permission.
 //
 // It filters responses on their way to the client, using an auth table that is read after the responses were taken.
 // Apply publishes a table before any later event, so no event written after a revocation passes. As after a
@@ -66,6 +74,8 @@ type guard struct {
 
 	pendingMu sync.Mutex // guards pending: the receiver appends, the sender takes
 	pending   []*grant   // of creates without a response yet, in order
+
+	listMu sync.Mutex // also held for a change of watchers, so that EachWatcher can read them during a send
 
 	sending  sync.Mutex // serializes sends on the stream, and guards the rest
 	table    permissions
@@ -161,7 +171,9 @@ func (g *guard) pass(h responseHead) bool {
 	switch {
 	case h.created:
 		if p := g.nextPending(); !h.canceled {
+			g.listMu.Lock()
 			g.watchers[h.id] = p
+			g.listMu.Unlock()
 			g.recheck(h.id, p)
 		}
 		return true
@@ -169,7 +181,9 @@ func (g *guard) pass(h responseHead) bool {
 		if p := g.watchers[h.id]; p != nil && p.ended {
 			g.ended--
 		}
+		g.listMu.Lock()
 		delete(g.watchers, h.id)
+		g.listMu.Unlock()
 		return true
 	}
 	p := g.watchers[h.id]
@@ -203,7 +217,7 @@ func (g *guard) appendCancellations(out []watch.Message) []watch.Message {
 	return out
 }
 
-// guardedStreams is the set of watch streams with a guard.
+// guardedStreams is the set of open watch streams.
 type guardedStreams struct {
 	start sync.Once // starts sweepWatches
 
@@ -216,7 +230,9 @@ func (s *Senders) addGuarded(w *Stream) {
 	all := &s.guarded
 	all.start.Do(func() {
 		all.streams = make(map[*Stream]struct{})
-		go s.sweepWatches(w.Stage(), s.cfg.Auth())
+		if s.cfg.Recheck {
+			go s.sweepWatches(w.Stage(), s.cfg.Auth())
+		}
 	})
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -266,12 +282,16 @@ func (w *Stream) sweep() {
 	w.Flush()
 }
 
-// sendPermitted is send for a guarded stream. The caller holds guard.sending.
+// sendPermitted sends what the guard lets pass. The caller holds guard.sending.
 func (w *Stream) sendPermitted(b *batch) error {
-	// Not at the stream's start: as in etcd, an error before the first response must arrive without headers.
-	w.guard.announce.Do(func() { _ = w.ss.SetHeader(metadata.Pairs(RecheckHeader, "true")) })
+	var table permissions = unchecked{}
+	if w.s.cfg.Recheck {
+		// Not at the stream's start: as in etcd, an error before the first response must arrive without headers.
+		w.guard.announce.Do(func() { _ = w.ss.SetHeader(metadata.Pairs(RecheckHeader, "true")) })
+		table = w.s.cfg.Auth()
+	}
 	taken := b.msgs
-	permitted, err := w.guard.filter(w.s.cfg.Auth(), taken, b.permitted[:0])
+	permitted, err := w.guard.filter(table, taken, b.permitted[:0])
 	if err == nil && len(permitted) > 0 {
 		b.msgs = permitted
 		err = w.send(b)

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/mem"
 
+	"sluice/server/internal/loads"
 	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -37,6 +38,7 @@ type Config struct {
 	Buffers mem.BufferPool
 	Metrics *metrics.Metrics
 	Tracer  *tracing.Tracer // counts the watchers that end with an error; may be nil
+	Loads   *loads.Tracker
 	Logger  *zap.Logger
 	Now     func() time.Time
 }

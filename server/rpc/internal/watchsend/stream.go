@@ -30,7 +30,7 @@ type Stream struct {
 	conn   *clientconn.Conn // nil if the connection is not tracked
 	meters *metrics.RPC
 	st     *watch.Stream
-	guard  *guard // nil without Config.Recheck
+	guard  *guard
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -68,11 +68,9 @@ func (s *Senders) Open(
 	_, cfg.JoinsFragments = h2.Incoming(ctx, clientapi.JoinsFragmentsKey)
 	_, cfg.Shared = h2.Incoming(ctx, clientapi.SharedWatchKey)
 	w.st = s.cfg.Open(cfg)
-	if s.cfg.Recheck {
-		_, goClient := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
-		w.guard = &guard{watchers: make(map[int64]*grant), goClient: goClient && !cfg.Shared}
-		s.addGuarded(w)
-	}
+	_, goClient := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
+	w.guard = &guard{watchers: make(map[int64]*grant), goClient: goClient && !cfg.Shared}
+	s.addGuarded(w)
 	return w
 }
 
@@ -84,9 +82,7 @@ func (s *Senders) NoteRead(conn *clientconn.Conn, key []byte, revision int64) {
 // Close removes the stream's watchers. It does not wait for a send in progress.
 func (w *Stream) Close() {
 	w.st.Close()
-	if w.guard != nil {
-		w.s.removeGuarded(w)
-	}
+	w.s.removeGuarded(w)
 }
 
 // Stage returns a context that ends when the watch stage stops.
@@ -94,9 +90,11 @@ func (w *Stream) Stage() context.Context { return w.s.stageContext(w.st) }
 
 // Create adds a watcher for user. It retains the keys of r.
 func (w *Stream) Create(r watch.CreateRequest, user auth.Principal) error {
-	if w.guard != nil {
-		w.guard.expect(&grant{user: user, key: r.Key, end: r.End})
+	p := &grant{user: user, key: r.Key, end: r.End}
+	if !user.Unchecked {
+		p.caller = user.Name
 	}
+	w.guard.expect(p)
 	return w.st.Create(w.ctx, r)
 }
 
@@ -110,10 +108,8 @@ func (w *Stream) Progress() error { return w.st.Progress(w.ctx) }
 func (w *Stream) Send() {
 	b := w.s.batches.Get().(*batch)
 	defer w.s.batches.Put(b)
-	if w.guard != nil {
-		w.guard.sending.Lock()
-		defer w.guard.sending.Unlock()
-	}
+	w.guard.sending.Lock()
+	defer w.guard.sending.Unlock()
 	for range takesMax {
 		var err error
 		if b.msgs, err = w.st.Take(w.ctx, b.msgs[:0], takeBytesMax); err != nil {
@@ -128,11 +124,7 @@ func (w *Stream) Send() {
 			w.cancel(err)
 			return
 		}
-		if w.guard != nil {
-			err = w.sendPermitted(b)
-		} else {
-			err = w.send(b)
-		}
+		err = w.sendPermitted(b)
 		clear(b.msgs)
 		if err != nil {
 			w.s.cfg.Metrics.StreamFailures.WithLabelValues("send", "watch").Inc()
@@ -165,6 +157,7 @@ func (w *Stream) send(b *batch) error {
 		if err != nil {
 			return err
 		}
+		w.countSent(&b.msgs[i], bytes)
 		size += bytes
 		n += len(b.msgs[i].Heads)
 	}
@@ -172,9 +165,6 @@ func (w *Stream) send(b *batch) error {
 	// The next Take returns these bytes to the stage's budget. Small live events are not worth a waiting goroutine.
 	if w.held != nil && (size >= takeBytesMax || slices.ContainsFunc(b.msgs, catchesUp)) {
 		defer w.held.AwaitSent()
-	}
-	if w.conn != nil {
-		w.conn.Meter.Count(0, 0, size)
 	}
 	w.meters.Sent.Add(float64(n))
 	each := w.s.cfg.Now().Sub(start).Seconds() / float64(n)

@@ -1,0 +1,36 @@
+package event
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+func TestEventIsRecordedAtAnyLogLevelAndNeverLogged(t *testing.T) {
+	for level, want := range map[zapcore.Level]string{zap.InfoLevel: `{"msg":"done"}`, zap.ErrorLevel: ""} {
+		var out strings.Builder
+		var events Log
+		encoder := zapcore.NewJSONEncoder(zapcore.EncoderConfig{MessageKey: "msg"})
+		log := events.Tap(zap.New(zapcore.NewCore(encoder, zapcore.AddSync(&out), level)))
+		log.With().Named("worker").Info("done", Field(Job, "Job %d is done.", 1))
+		got := events.Recent(time.Minute)
+		if strings.TrimSpace(out.String()) != want || len(got) != 1 || got[0].Text != "Job 1 is done." {
+			t.Errorf("at %v, the log has %q and the events are %v", level, out.String(), got)
+		}
+	}
+}
+
+func TestFullLogKeepsTheRareEvents(t *testing.T) {
+	var events Log
+	events.Add(New(Election, "elected"))
+	for i := range 3 * keptMax {
+		events.Add(New(Job, "%d", i))
+	}
+	got := events.Recent(time.Minute)
+	if len(got) != keptMax || got[0].Kind != Election || got[keptMax-1].Text != "191" {
+		t.Errorf("got %v", got)
+	}
+}

@@ -1,0 +1,152 @@
+package incidents
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"sluice/internal/event"
+)
+
+// These bound the lists of a Timeline.
+const (
+	pointsMax       = 360
+	listedEventsMax = 500
+)
+
+// Timeline is the history of an interval. Its lists are in the order of time.
+type Timeline struct {
+	From      time.Time  `json:"from"`
+	To        time.Time  `json:"to"`
+	Incidents []Incident `json:"incidents"`
+	// Gaps are the times of which no member has a record, after the first minute of Points.
+	Gaps   []Span        `json:"gaps"`
+	Events []event.Event `json:"events"`
+	// EventsOmitted counts those beyond the limit. They are the oldest of the commonest kinds.
+	EventsOmitted int `json:"events_omitted,omitempty"`
+	// Points has the worst minute of each Step.
+	Points  []Point   `json:"points"`
+	Step    float64   `json:"step_s"`
+	First   time.Time `json:"first,omitzero"`    // the first minute with a record
+	Missing []string  `json:"missing,omitempty"` // the members that gave no history
+}
+
+// Span is some whole minutes. To is the end of the last one.
+type Span struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// Incident is a series of minutes with the same trouble. Its Trouble is that of its worst minute.
+type Incident struct {
+	Span
+	Trouble
+	Worst  time.Time `json:"worst"`
+	P99    float64   `json:"p99_us"` // of the minute in which it was highest
+	Slow   float64   `json:"slow"`
+	Failed float64   `json:"failed"`
+	Reject float64   `json:"rejected"`
+}
+
+func newTimeline(q query, summaries []summary, hideKeys bool) *Timeline {
+	t := &Timeline{From: q.From, To: q.To, Gaps: []Span{}, Points: []Point{}}
+	minutes := bestViews(summaries)
+	for i := range minutes {
+		minutes[i] = minutes[i].forReader(hideKeys)
+	}
+	t.Incidents = incidentsOf(minutes)
+	events := eventsOf(summaries, q)
+	all := len(events)
+	t.Events = event.Limit(events, listedEventsMax)
+	t.EventsOmitted = all - len(t.Events)
+	step := time.Minute
+	if len(minutes) > 0 {
+		t.First = minutes[0].At
+		step *= q.To.Sub(t.First)/(pointsMax*time.Minute) + 1
+	}
+	t.Step = step.Seconds()
+	for i, m := range minutes {
+		if last := len(t.Points) - 1; last < 0 || t.Points[last].At.Unix()/int64(t.Step) != m.At.Unix()/int64(t.Step) {
+			t.Points = append(t.Points, m)
+		} else if compareMinutes(m, t.Points[last]) > 0 {
+			t.Points[last] = m
+		}
+		const closing = 5 * time.Second // a minute is stored just after its end
+		gap := Span{m.At.Add(time.Minute), q.To.Add(-closing).Truncate(time.Minute)}
+		if i+1 < len(minutes) {
+			gap.To = minutes[i+1].At
+		}
+		if gap.To.After(gap.From) {
+			t.Gaps = append(t.Gaps, gap)
+		}
+	}
+	return t
+}
+
+// bestViews returns one view of each minute, the oldest first.
+func bestViews(summaries []summary) []Point {
+	best := map[int64]Point{}
+	for _, s := range summaries {
+		if other, known := best[s.At.Unix()]; !s.At.IsZero() && (!known || compareViews(s.Point, other) > 0) {
+			best[s.At.Unix()] = s.Point
+		}
+	}
+	return slices.SortedFunc(maps.Values(best), func(a, b Point) int { return a.At.Compare(b.At) })
+}
+
+func incidentsOf(minutes []Point) []Incident {
+	list := []Incident{}
+	var worst Point
+	for _, m := range minutes {
+		if m.Trouble == nil {
+			continue
+		}
+		last := len(list) - 1
+		if last < 0 || !list[last].To.Equal(m.At) || list[last].Cause != m.Trouble.Cause ||
+			!slices.Equal(list[last].Members, m.Trouble.Members) {
+			list, last, worst = append(list, Incident{Span: Span{From: m.At}}), last+1, m
+		}
+		if compareMinutes(m, worst) > 0 {
+			worst = m
+		}
+		in := &list[last]
+		in.To, in.Trouble, in.Worst, in.P99 = m.At.Add(time.Minute), *worst.Trouble, worst.At, max(in.P99, m.P99)
+		in.Slow, in.Failed, in.Reject = in.Slow+m.Slow, in.Failed+m.Failed, in.Reject+m.Reject
+	}
+	return list
+}
+
+// eventID is equal for all reports of one event.
+type eventID struct {
+	at   int64
+	text string
+}
+
+func identity(e event.Event) eventID {
+	if e.Key != "" {
+		return eventID{text: e.Key}
+	}
+	return eventID{e.At.UnixMilli(), e.Text}
+}
+
+// eventsOf returns each event of an interval once, as the member that saw it first has reported it.
+func eventsOf(summaries []summary, q query) []event.Event {
+	first := map[eventID]event.Event{}
+	for _, s := range summaries {
+		for _, e := range s.Events {
+			if other, known := first[identity(e)]; !known || e.At.Before(other.At) {
+				first[identity(e)] = e
+			}
+		}
+	}
+	events := []event.Event{}
+	for _, e := range first {
+		if !e.At.Before(q.From) && !e.At.After(q.To.Add(stepMin)) { // another member's clock can be ahead
+			e.Key = ""
+			events = append(events, e)
+		}
+	}
+	slices.SortFunc(events, func(a, b event.Event) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Text, b.Text)) })
+	return events
+}

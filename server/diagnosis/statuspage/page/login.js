@@ -1,0 +1,46 @@
+// The login form. The token stays in the page's memory.
+
+const LOGIN_POLL = 10000; // ms between two checks whether authentication is still enabled
+
+// showLogin handles the status 401. It shows the form, unless the member has said why no login can work here.
+async function showLogin(response) {
+  const impossible = response.headers.get("Sluice-No-Login"), denied = /denied/.test(await response.text());
+  if (impossible) put(byID("login-error"), impossible);
+  else if (session.token) put(byID("login-error"), denied ? "This user does not have the root role." : "The login has ended, as it does after a restart or a change of users. Log in again.");
+  session.token = "";
+  byID("main").hidden = true;
+  byID("login").hidden = false;
+  byID("login-form").hidden = Boolean(impossible);
+  put(byID("cluster"), "");
+  pulse("wait", "waiting for a login");
+  document.title = "Log in · Sluice";
+}
+
+async function authenticate(event) {
+  event.preventDefault();
+  const body = JSON.stringify({ name: byID("user").value, password: byID("password").value });
+  try {
+    const response = await fetch("v3/auth/authenticate", { method: "POST", body, cache: "no-store", credentials: "omit" });
+    if (response.status === 404) throw new Error("This address has no login: open the page on a client URL.");
+    const result = await response.json();
+    if (!response.ok && !/authentication is not enabled/.test(result.message)) throw new Error(result.message || "The login was refused.");
+    session.token = result.token || "";
+    byID("password").value = "";
+    put(byID("login-error"), "");
+    ask();
+  } catch (e) {
+    put(byID("login-error"), e.message);
+  }
+}
+
+// downloadJSON fetches the footer's link with the token, which a plain link cannot send.
+async function downloadJSON(event) {
+  if (!session.token) return;
+  event.preventDefault();
+  const url = URL.createObjectURL(await (await get("pipeline.json")).blob());
+  make("a", { href: url, download: "pipeline.json" }).click();
+  setTimeout(() => URL.revokeObjectURL(url), 60000);
+}
+
+byID("login-form").addEventListener("submit", authenticate);
+byID("json-link").addEventListener("click", downloadJSON);

@@ -1,0 +1,47 @@
+package clientconn
+
+import (
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+)
+
+// Tracker is the state that the connections of one member share.
+type Tracker struct {
+	lastID  atomic.Uint64 // see Conn.ID
+	relayed sync.Map      // the contexts of the calls in Relay, by their names
+}
+
+// NewTracker returns a Tracker without connections.
+func NewTracker() *Tracker { return new(Tracker) }
+
+// Host returns the client's IP address, "unix" for a socket, or "gateway" for the connection of the JSON API.
+func (c *Conn) Host() string { return c.host }
+
+// SetUser records the authenticated user. It allocates only when the user changes.
+func (c *Conn) SetUser(user string) {
+	if c.User() != user {
+		c.user.Store(new(strings.Clone(user)))
+	}
+}
+
+// User returns the last authenticated user, or "".
+func (c *Conn) User() string {
+	if user := c.user.Load(); user != nil {
+		return *user
+	}
+	return ""
+}
+
+func hostOf(addr net.Addr) string {
+	switch a := addr.(type) {
+	case *net.TCPAddr:
+		return a.IP.String()
+	case *net.UnixAddr:
+		return "unix"
+	case MemoryAddr:
+		return "gateway"
+	}
+	return addr.String()
+}

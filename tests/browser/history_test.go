@@ -1,0 +1,120 @@
+package browser
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+	"sluice/internal/calls"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/jaeger"
+	"sluice/tests/testkit/need"
+)
+
+func needBrowser(t *testing.T) {
+	t.Helper()
+	if _, err := browser(); err != nil {
+		need.SkipMissing(t, err)
+	}
+}
+
+func click(t *testing.T, b *tab, selector string) {
+	t.Helper()
+	mustAwait(t, b, fmt.Sprintf(`document.querySelector(%q) !== null`, selector))
+	eval[bool](t, b, fmt.Sprintf(`document.querySelector(%q).click(), true`, selector))
+}
+
+func TestChosenMinuteShowsItsFlowAdviceAndTracesInJaeger(t *testing.T) {
+	needBrowser(t)
+	program, err := jaeger.Program()
+	if err != nil {
+		need.SkipMissing(t, err)
+	}
+	traces, err := jaeger.Start(t.Context(), program)
+	testkit.Check(t, err)
+	t.Cleanup(traces.Kill)
+	c := testkit.Describe(t, testkit.Spec{
+		Flags: []string{"--enable-distributed-tracing", "--distributed-tracing-address=" + traces.Collector},
+	})
+	c.SetEnv([]string{"OTEL_RESOURCE_ATTRIBUTES=" + calls.JaegerAttribute + "=" + traces.Query})
+	d := c.Members[0]
+	delaySyncs := d.ControlSyncs()
+	testkit.Check(t, c.Start(t.Context()))
+	client := testkit.Connect(t, d)
+	delaySyncs(200 * time.Millisecond)
+	for range 25 {
+		_, err := client.Put(t.Context(), "<b>app</b>/k", "v")
+		testkit.Check(t, err)
+	}
+	delaySyncs(0)
+	testkit.Check(t, d.Stop())
+	testkit.Check(t, d.Start(t.Context()))
+
+	b := open(t, d.Client+"/pipeline")
+	awaitText(t, b, "#incidents", `disk of m1`)
+	mustAwait(t, b, `document.querySelector("#chart .band:is([data-kind=warn], [data-kind=bad])") !== null &&
+		document.querySelectorAll("#chart .mark[data-kind=start]").length === 2`)
+	awaitText(t, b, "#advice-summary", `^Nothing is slow`)
+	click(t, b, "#incidents button")
+	awaitText(t, b, "#advice-summary", `disk of m1`)
+	awaitLongest(t, b, "persist", `^fsync\s+on m1`)
+	awaitText(t, b, "#minute-top", `<b>app</b>/`)
+	b.as(t, look{"history-phone", 375, 844, true, "light"})
+	b.as(t, look{"history", 1280, 800, false, "light"})
+	click(t, b, "#minute-slow summary")
+	link := eval[string](t, b, `document.querySelector("#minute-slow details[open] a").href`)
+	if !strings.HasPrefix(link, traces.Query+"/trace/") {
+		t.Errorf("the request links to %s", link)
+	}
+	testkit.Wait{Limit: waitTimeout, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
+		spans, err := traces.Details(ctx, path.Base(link))
+		if err == nil && !slices.ContainsFunc(spans, func(s jaeger.Details) bool { return s.Name == "fsync" }) {
+			err = fmt.Errorf("the trace has %d spans, and no fsync", len(spans))
+		}
+		return err
+	})
+	click(t, b, "#present")
+	awaitText(t, b, "#advice-summary", `^Nothing is slow`)
+
+	click(t, b, `#ranges [data-range="168h"]`)
+	mustAwait(t, b, `Date.parse(past.history.to) - Date.parse(past.history.from) >= 7 * 86400e3`)
+	eval[bool](t, b, `byID("chart").dispatchEvent(new MouseEvent("click", { clientX: 0 }))`)
+	awaitText(t, b, "#chosen-text", `show the minute of`)
+	for _, fault := range b.faults() {
+		t.Error(fault)
+	}
+}
+
+// The page's own member leads, and is frozen while the others elect a leader.
+func TestFrozenMemberIsDimmedAndItsChartDatesTheElection(t *testing.T) {
+	needBrowser(t)
+	c := cluster(t, nil)
+	load(t, c)
+	leader, err := c.Leader(t.Context())
+	testkit.Check(t, err)
+	b := open(t, leader.Client+"/pipeline")
+	mustAwait(t, b, `timeline.live.length > 2`)
+	testkit.Check(t, leader.Signal(syscall.SIGSTOP))
+	mustAwait(t, b, `byID("main").dataset.figures === "old" && /still pending/.test(byID("findings").innerText)`)
+	awaitText(t, b, "#cluster", `leader unknown`)
+	others := &process.Cluster{Members: slices.DeleteFunc(slices.Clone(c.Members),
+		func(d *process.Daemon) bool { return d == leader })}
+	testkit.Wait{Limit: waitTimeout, Attempt: time.Second}.Until(t, func(ctx context.Context) error {
+		_, err := others.Leader(ctx)
+		return err
+	})
+	time.Sleep(8 * time.Second)
+	resumed := time.Now()
+	testkit.Check(t, leader.Signal(syscall.SIGCONT))
+	const election = `past.history.events.find((e) => /had stopped or was cut off/.test(e.text))`
+	mustAwait(t, b, `Boolean(`+election+`) && document.querySelector("#chart .band[data-kind=gap]") !== null`)
+	if at := eval[int64](t, b, `Date.parse(`+election+`.at)`); resumed.Sub(time.UnixMilli(at)) < 4*time.Second {
+		t.Errorf("the election is dated %v, and the member resumed at %v", time.UnixMilli(at), resumed)
+	}
+}
