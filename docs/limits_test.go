@@ -37,6 +37,12 @@ var limitTests = map[string][]string{
 	"Configuration file or root password file": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
 	},
+	"Incident history": {"server/diagnosis/incidents.WeekOfLoadFitsAndMoreStaysWithin16MiB"},
+	"Age of a query of the history": {"server/diagnosis/incidents.QueryBeyondItsLimitsIsRefused"},
+	"Events": {"internal/event.FullLogKeepsTheRareEvents"},
+	"Looks of the history at trouble": {"server/diagnosis/incidents.LooksAtTroubleHaveABudget"},
+	"Rows of `sluice top`": {"server/internal/loads.HeaviestAreFoundAmongManyInBoundedMemory"},
+	"Leases whose clients a member knows": {"server/internal/loads.LeaseCountsOnceForItsLatestClient"},
 	"Nesting in a configuration file": {"server/config.NestingIsLimited"},
 	"Certificates, keys, CA bundles, revocation lists, age identities, AWS profiles and tokens, benchmark results": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",

@@ -113,7 +113,7 @@ function updateMap({ members, mean_request: request, past: minute }) {
     mark(node.g, "data-level", level);
     mark(node.g, "data-longest", String(Boolean(longest) && boxOfStep(longest) === name));
     put(node.sub, held > STUCK ? holder + " stuck " + duration(held) : boxTime(name, request, minute ? minute.writes : rate));
-    const flow = { rpc: calls, propose: Math.min(calls, rate) }[name] ?? rate; // propose also gets ticks
+    const flow = minute ? 0 : { rpc: calls, propose: Math.min(calls, rate) }[name] ?? rate; // propose also gets ticks
     if (drawn.flows[name]) mark(drawn.flows[name], "data-rate", flow < 0.5 ? "0" : flow < 50 ? "1" : flow < 2000 ? "2" : "3");
     told.push(name + " " + (level === "ok" ? "is normal" : level === "warn" ? "is slow" : "is stuck") + ", " + node.sub.textContent);
   }
