@@ -7,8 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -18,22 +16,6 @@ import (
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 )
-
-func TestManualSaysWhichInstallersStepsAreRun(t *testing.T) {
-	var documented, tested []string
-	rows := regexp.MustCompile(`(?m)^\| ([^ |']+).*\| Imitated[^|]*\|$`)
-	for _, row := range rows.FindAllStringSubmatch(string(read(t, "../docs/upgrading.md")), -1) {
-		documented = append(documented, row[1])
-	}
-	for _, in := range installers {
-		tested = append(tested, in.name)
-	}
-	slices.Sort(documented)
-	slices.Sort(tested)
-	if !slices.Equal(documented, tested) {
-		t.Errorf("the manual says that %q are run, but the test has %q", documented, tested)
-	}
-}
 
 // followInstallers performs the steps of every installer with a built release, on loopback.
 func followInstallers(t *testing.T, release standIn) {

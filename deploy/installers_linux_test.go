@@ -47,7 +47,7 @@ const (
 	clusterFlags = ` --data-dir=$DATA --initial-cluster=$CLUSTER --initial-cluster-state=$STATE `
 )
 
-// installers are the rows of the table in docs/upgrading.md whose steps are run.
+// installers are the tools whose settings the release's archive and image are tested with.
 var installers = []installer{
 	{
 		name: "Kubespray", install: unpackEtcdArchive,

@@ -17,7 +17,13 @@ import (
 // supervisors stands in for the commands that restart members. Any other use of them ends the shell.
 const supervisors = `
 restart() { curl -fsS "$SUPERVISOR/?member=$1"; }
-systemctl() { [ "$*" = "restart sluice" ] || exit 2; restart $((${NAME#m} - 1)); }
+systemctl() {
+  case $* in
+  "restart sluice" | "restart etcd") restart $((${NAME#m} - 1)) ;;
+  daemon-reload) find /etc/systemd/system/etcd.service.d -name '*.conf' -exec cat {} + > /var/loaded.conf ;;
+  *) exit 2 ;;
+  esac
+}
 docker() {
   case $* in
   "compose -f deploy/compose.yaml exec -T m1 "*) "${@:7}" ;;
@@ -42,11 +48,15 @@ type supervised struct {
 	roots     [3]string
 	members   [3]*process.Daemon
 	restarted []int
+	// unit returns the program of a machine, and the text of its environment files.
+	unit func(root string) (program string, settings []byte)
 }
 
 func startSupervised(t *testing.T) *supervised {
 	needTools(t, "bash", "curl")
-	c := &supervised{site: newSite(t)}
+	c := &supervised{site: newSite(t), unit: func(root string) (string, []byte) {
+		return testkit.Sluice(t), fmt.Append(nil, string(read(t, root+"/etc/sluice/sluice.env")), "\nETCD_DATA_DIR=", root, "/var/lib/sluice")
+	}}
 	settings := regexp.MustCompile(`(?m)^#(.*10\.0\.0\.1.*|.*=auto)`).
 		ReplaceAllString(string(read(t, "sluice.env")), "$1")
 	for i := range c.members {
@@ -69,10 +79,11 @@ func (c *supervised) start(i int) {
 	root := c.roots[i]
 	log, err := os.Create(root + "/var/log/sluice")
 	must(c.t, err)
-	d := process.Command(testkit.Sluice(c.t), nil, c.metricsURL(i))
+	program, settings := c.unit(root)
+	d := process.Command(program, nil, c.metricsURL(i))
 	d.Under, d.Output = []string{"sh", "-c", `exec "$0"`}, log // drops the flags
-	d.Env = regexp.MustCompile(`(?m)^ETCD_.*`).FindAllString(string(read(c.t, root+"/etc/sluice/sluice.env")), -1)
-	d.Env = append(d.Env, "ETCD_DATA_DIR="+root+"/var/lib/sluice", "RUNTIME_DIRECTORY="+root)
+	d.Env = regexp.MustCompile(`(?m)^ETCD_.*`).FindAllString(string(settings), -1)
+	d.Env = append(d.Env, "RUNTIME_DIRECTORY="+root)
 	c.t.Cleanup(func() {
 		d.Kill()
 		must(c.t, log.Close())

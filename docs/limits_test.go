@@ -37,19 +37,22 @@ var limitTests = map[string][]string{
 	"Configuration file or root password file": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
 	},
-	"Incident history": {"server/diagnosis/incidents.WeekOfLoadFitsAndMoreStaysWithin16MiB"},
-	"Age of a query of the history": {"server/diagnosis/incidents.QueryBeyondItsLimitsIsRefused"},
-	"Events": {"internal/event.FullLogKeepsTheRareEvents"},
-	"Looks of the history at trouble": {"server/diagnosis/incidents.LooksAtTroubleHaveABudget"},
-	"Rows of `sluice top`": {"server/internal/loads.HeaviestAreFoundAmongManyInBoundedMemory"},
+	"Incident history":                    {"server/diagnosis/incidents.WeekOfLoadFitsAndMoreStaysWithin16MiB"},
+	"Age of a query of the history":       {"server/diagnosis/incidents.QueryBeyondItsLimitsIsRefused"},
+	"Events":                              {"internal/event.FullLogKeepsTheRareEvents"},
+	"Looks of the history at trouble":     {"server/diagnosis/incidents.LooksAtTroubleHaveABudget"},
+	"Rows of `sluice top`":                {"server/internal/loads.HeaviestAreFoundAmongManyInBoundedMemory"},
 	"Leases whose clients a member knows": {"server/internal/loads.LeaseCountsOnceForItsLatestClient"},
-	"Nesting in a configuration file": {"server/config.NestingIsLimited"},
+	"Nesting in a configuration file":     {"server/config.NestingIsLimited"},
 	"Certificates, keys, CA bundles, revocation lists, age identities, AWS profiles and tokens, benchmark results": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
 		"runtime/offline/archive/store.FilesThatTheLibraryReadsAreLimited",
 	},
 	"Saved settings, and Sluice's other small files in the data and backup directories": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/rules.ShippedCodeReadsNoFileWithoutALimit",
+	},
+	"A recording of traffic, once unpacked": {
+		"bench/load/recording.FullFileEndsTheRecording", "bench/load/recording.BadFilesAreRefusedWithTheirCause",
 	},
 	"An object of the archive": {"runtime/offline/archive/store.OversizedObjectIsRefused"},
 	"A compressed backup, once unpacked": {

@@ -19,6 +19,7 @@ import (
 	"sluice/bench/command/host"
 	"sluice/bench/command/local"
 	"sluice/bench/command/measure"
+	"sluice/bench/command/record"
 	"sluice/bench/report/term"
 )
 
@@ -33,7 +34,9 @@ func Dispatch(ctx context.Context, h host.Host, args []string) error {
 	if args[0] == "help" || args[0] == "h" {
 		return measure.Stages(ctx, h, []string{"-h"})
 	}
-	commands := map[string]Command{"stages": measure.Stages, "sweep": measure.Sweep, "local": local.Run}
+	commands := map[string]Command{
+		"stages": measure.Stages, "sweep": measure.Sweep, "record": record.Run, "local": local.Run,
+	}
 	for _, c := range h.Commands {
 		commands[c.Name] = c.Run
 	}

@@ -153,7 +153,8 @@ var admissionSpecs = []Spec{
 	},
 	{
 		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true, Shared: true,
-		Help: "Fair-queuing weights and write limits by user or key prefix. The first matching rule applies. " +
+		Help: "Fair-queuing weights, and limits on writes and on the bytes read, by user or key prefix. " +
+			"The first matching rule applies. " +
 			"A prefix can also have a quota: bytes-max and keys-max, which only warn with quota=warn. Example: " +
 			"'user=NAME:weight=300,waiting-max=50;prefix=KEY:bytes-per-second=1MiB,bytes-max=1GiB'.",
 	},

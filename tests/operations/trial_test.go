@@ -3,8 +3,6 @@ package operations
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -32,9 +30,8 @@ func TestTrialWithALearnerMatchesEtcdAndLeavesItsMembership(t *testing.T) {
 	}
 	check(t, errOf(client.Compact(bounded(t), write())))
 
-	o := newOperator(t, readCommands(t, "../../docs/upgrading.md"), "A trial with a learner")
+	o := newOperator(t, readCommands(t, "../../docs/migrating.md"), "A trial with a learner")
 	o.healthy = c.Members
-	check(t, os.Symlink(tools.Etcdutl, filepath.Join(o.home, "etcdutl")))
 	learner := testkit.Member(t, testkit.Sluice(t))
 	learner.Name = "trial"
 	t.Cleanup(learner.Kill)
@@ -45,9 +42,8 @@ func TestTrialWithALearnerMatchesEtcdAndLeavesItsMembership(t *testing.T) {
 	}
 
 	out := o.run(1, learner, nil)
-	hashes := regexp.MustCompile(`"hash":\d+`).FindAllString(out, -1)
-	if len(hashes) != 4 || len(slices.Compact(hashes)) != 1 {
-		t.Errorf("want four equal hashes in:\n%s", out)
+	if !regexp.MustCompile(`(?s)history agree.*m1, m2 and m3.*values agree.*trial and m1`).MatchString(out) {
+		t.Errorf("want all four members compared in:\n%s", out)
 	}
 
 	check(t, learner.Stop())

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -18,16 +16,9 @@ import (
 	"sluice/bench/command/host"
 	"sluice/bench/launch"
 	"sluice/bench/report/term"
-	"sluice/internal/calls"
 )
 
-const (
-	membersMax = 7
-	// otlpHTTPPort is the standard port of OTLP over HTTP. Any other port is taken to be gRPC.
-	otlpHTTPPort = "4318"
-	// jaegerPagePort is the standard port of Jaeger's web page.
-	jaegerPagePort = "16686"
-)
+const membersMax = 7
 
 const usage = `Usage: %s [flags]
 
@@ -41,7 +32,7 @@ type options struct {
 	members  int
 	dir      string
 	port     int
-	jaeger   string // HOST:PORT
+	jaeger   flags.Jaeger
 	rtt      time.Duration
 	extra    []string
 	slowDisk launch.SlowDisk
@@ -54,8 +45,7 @@ func parse(h host.Host, args []string) (options, error) {
 	f.StringVar(&o.dir, "dir", "", "keep the data in this `directory` (default: a temporary one, removed on exit)")
 	f.IntVar(&o.port, "port", 2379, "client `port` of the first member. Each further member adds 10000, and a "+
 		"member's peer port is one higher")
-	f.StringVar(&o.jaeger, "jaeger", "", "trace every request to the OTLP collector at `HOST:PORT`, such as "+
-		"127.0.0.1:4317. Port 4318 uses HTTP, others gRPC")
+	checkJaeger := f.Jaeger(&o.jaeger)
 	f.RTT(&o.rtt)
 	f.SlowDisk(&o.slowDisk)
 	extra := f.Member()
@@ -66,48 +56,9 @@ func parse(h host.Host, args []string) (options, error) {
 	if o.members < 1 || o.members > membersMax {
 		return o, fmt.Errorf("--members must be between 1 and %d", membersMax)
 	}
-	if f.Given("jaeger") {
-		u, err := url.Parse("http://" + strings.TrimPrefix(o.jaeger, "http://"))
-		if err != nil || u.Hostname() == "" || u.Port() == "" || len(u.Path) > 1 {
-			return o, fmt.Errorf("invalid --jaeger address %q: expected HOST:PORT, such as 127.0.0.1:4317", o.jaeger)
-		}
-		o.jaeger = u.Host
-		if u.Port() == jaegerPagePort {
-			return o, errors.New("16686 is the port of Jaeger's web page; --jaeger needs its OTLP port, usually 4317")
-		}
-	}
-	return o, errors.Join(
+	return o, errors.Join(checkJaeger(),
 		launch.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
 }
-
-func (o options) memberFlags(name string) []string {
-	if o.jaeger == "" {
-		return o.extra
-	}
-	exporter := "grpc"
-	if strings.HasSuffix(o.jaeger, ":"+otlpHTTPPort) {
-		exporter = "http"
-	}
-	return slices.Concat([]string{
-		"--enable-distributed-tracing", "--distributed-tracing-address=" + o.jaeger, "--trace-exporter=" + exporter,
-		"--distributed-tracing-sampling-rate=1000000", "--distributed-tracing-service-name=" + service(name),
-		"--trace-spans-per-second=10000000",
-	}, o.extra)
-}
-
-// memberEnv tells the members where Jaeger's page is, so that they can link to traces. The user's own attributes come
-// last, and so take precedence.
-func (o options) memberEnv() []string {
-	const variable = "OTEL_RESOURCE_ATTRIBUTES"
-	host, _, err := net.SplitHostPort(o.jaeger)
-	if err != nil { // there is no --jaeger
-		return nil
-	}
-	attributes := calls.JaegerAttribute + "=http://" + net.JoinHostPort(host, jaegerPagePort) + "," + os.Getenv(variable)
-	return []string{variable + "=" + strings.TrimSuffix(attributes, ",")}
-}
-
-func service(member string) string { return "sluice-" + member }
 
 // Run keeps a cluster running until ctx ends.
 func Run(ctx context.Context, h host.Host, args []string) error {
@@ -121,14 +72,14 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	}
 	warning := o.collectorWarning(ctx)
 	c, err := launch.New(launch.Config{
-		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt, Env: o.memberEnv(),
+		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt, Env: o.jaeger.MemberEnv(),
 		SlowDisk: o.slowDisk,
 	})
 	if err != nil {
 		return err
 	}
 	for _, d := range c.Members {
-		d.Dir, d.Extra = filepath.Join(c.Dir, d.Name), o.memberFlags(d.Name)
+		d.Dir, d.Extra = filepath.Join(c.Dir, d.Name), slices.Concat(o.jaeger.MemberFlags(d.Name), o.extra)
 		d.Extra = slices.Concat([]string{"--initial-cluster-state=auto"}, d.Extra)
 	}
 	if err := c.StartWatched(ctx); err != nil {
@@ -147,7 +98,7 @@ func (o options) collectorWarning(ctx context.Context) string {
 	if o.jaeger == "" {
 		return ""
 	}
-	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", o.jaeger)
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", string(o.jaeger))
 	if err != nil {
 		return fmt.Sprintf("Warning: cannot connect to %s. Traces are lost until Jaeger listens there.", o.jaeger)
 	}
@@ -161,7 +112,7 @@ func (o options) describe(w *term.Writer, c *launch.Cluster, warning string) {
 	var services []string
 	for _, d := range c.Members {
 		t.Rows = append(t.Rows, []string{d.Name, launch.LogName(d), d.Client, d.Client + "/pipeline", fmt.Sprint(d.PID())})
-		services = append(services, service(d.Name))
+		services = append(services, flags.Service(d.Name))
 	}
 	w.Table(t)
 	if o.dir == "" {

@@ -1,7 +1,11 @@
 package measure
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"sluice/bench/report/term"
@@ -19,6 +23,50 @@ func printAgainstHeading(w *term.Writer, began time.Time, earlier, current strin
 func (r *StageResults) printAgainstHeading(w *term.Writer, before *StageResults) {
 	printAgainstHeading(w, before.Began, before.Load, r.Load)
 	w.Linef("%s", describeChange(before.Run.Server, r.Run.Server))
+	for _, line := range r.caveats(before) {
+		w.Linef("%s", line)
+	}
+}
+
+// length describes how long each run lasts.
+func (o *options) length() string {
+	if o.spec.Duration > 0 {
+		return o.spec.Duration.Round(time.Millisecond).String()
+	}
+	return term.Count(o.spec.Ops, "operation")
+}
+
+// caveats returns what a reader of a comparison must know: failed requests, restarts, and what was different.
+func (r *StageResults) caveats(before *StageResults) (lines []string) {
+	for _, is := range r.runs() {
+		was, ok := r.counterpart(before, is)
+		if ok && was.Failed+is.Failed > 0 {
+			lines = append(lines, fmt.Sprintf("Failed requests of %s: %d before, %d now.", is.Workload, was.Failed, is.Failed))
+		}
+		if ok && (was.Restarted || is.Restarted) {
+			lines = append(lines, "The CPU time of "+is.Workload+" is not compared, because a member restarted.")
+		}
+	}
+	var differences []string
+	differs := func(name, was, is string) {
+		if was != is {
+			differences = append(differences, fmt.Sprintf("%s (%s before, %s now)", name, cmp.Or(was, "none"), cmp.Or(is, "none")))
+		}
+	}
+	differs("member flags", strings.Join(before.Flags, " "), strings.Join(r.Flags, " "))
+	if before.Length != "" {
+		differs("endpoints", strings.Join(before.Endpoints, ","), strings.Join(r.Endpoints, ","))
+		differs("length", before.Length, r.Length)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Settings)) {
+		if was, known := before.Settings[name]; known {
+			differs(name, was, r.Settings[name])
+		}
+	}
+	if differences != nil {
+		lines = append(lines, text.Printable("The runs differ in "+text.List(differences)+"."))
+	}
+	return lines
 }
 
 // summarizeChanges names both servers and gives each workload's change in a sentence. before may be nil.
@@ -36,12 +84,13 @@ func (r *StageResults) summarizeChanges(before *StageResults) []string {
 	if before.Load != r.Load {
 		lines = append(lines, loadsDiffer)
 	}
-	return lines
+	return append(lines, r.caveats(before)...)
 }
 
 // describeChange names the servers of a comparison.
 func describeChange(before, now string) string {
-	return "The change is from " + label(before, "before") + " to " + label(now, "now") + "."
+	return "The change is from " + label(before, "before") + " to " + label(now, "now") + ". " +
+		"More throughput is better, and so is less latency or CPU time."
 }
 
 // label names a run by its server and its place in a comparison. Older files lack the server.

@@ -64,3 +64,35 @@ func TestComparisonNamesBothServersAndComesFirstInTheReport(t *testing.T) {
 		}
 	}
 }
+
+func TestComparisonSaysWhatFailedAndWhatDiffered(t *testing.T) {
+	before := &StageResults{
+		Load: "put", Run: Run{Workload: "put", Rate: 1, CPU: 100, Failed: 77}, Length: "10s",
+		Endpoints: []string{"a:1"}, Settings: map[string]string{"mailbox-propose": "4096", "batch-apply": "1"},
+	}
+	now := &StageResults{
+		Load: "put", Run: Run{Workload: "put", Rate: 2, Restarted: true}, Length: "5s",
+		Endpoints: []string{"b:1"}, Settings: map[string]string{"mailbox-propose": "8", "batch-apply": "1"},
+	}
+	subject := &target{options: &options{workloads: builtin.Workloads()[:1]}}
+	path := filepath.Join(t.TempDir(), "report.html")
+	if err := now.page(subject, before).Store(path); err != nil {
+		t.Fatal(err)
+	}
+	report, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	headline, _, _ := strings.Cut(string(report), "What was run")
+	for _, shown := range []string{now.screen(subject, before), headline} {
+		shown = strings.Join(strings.Fields(shown), " ")
+		for _, want := range []string{
+			"77 before, 0 now", "mailbox-propose (4096 before, 8 now)", "endpoints (a:1 before, b:1 now)",
+			"length (10s before, 5s now)", "More throughput is better", "because a member restarted",
+		} {
+			if !strings.Contains(shown, want) || strings.Contains(shown, "batch-apply") || strings.Contains(shown, "-100") {
+				t.Fatalf("want %q, and only what is known to differ, in:\n%s", want, shown)
+			}
+		}
+	}
+}

@@ -2,8 +2,11 @@
 package measure
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -30,6 +33,9 @@ type options struct {
 	spec      builtin.Spec
 	workloads []builtin.Workload
 	fleet     *fleet.Options // set instead of workloads for the fleet workload
+	replay    replayOptions
+	jaeger    flags.Jaeger
+	server    string // the program of temporary members, if it is not this one
 	conns     int
 	members   int
 	rtt       time.Duration
@@ -57,6 +63,9 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	f.StringVar(&o.save, "json", "", "save the results to this `file`")
 	f.StringVar(&o.against, "against", "", "compare with the results that --json saved in this `file`")
 	f.StringVar(&o.report, "report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
+	f.StringVar(&o.replay.file, "replay", "", "send the traffic of this `file`, which the command record has written")
+	f.StringVar(&o.server, "server", "", "start this `program`, such as etcd, in place of Sluice")
+	checkJaeger := f.Jaeger(&o.jaeger)
 	f.RTT(&o.rtt)
 	f.SlowDisk(&o.slowDisk)
 	extra := f.Member()
@@ -64,7 +73,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	o.remote.Register(f)
 	return func() (err error) {
 		o.extra = extra()
-		if err := o.remote.Finish(f, o.Getenv, o.Stderr); err != nil {
+		if err := errors.Join(o.remote.Finish(f, o.Getenv, o.Stderr), checkJaeger(), o.findServer()); err != nil {
 			return err
 		}
 		if o.running() && !f.Given("workload") {
@@ -72,6 +81,9 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 		}
 		if err := finishFleet(*workload); err != nil {
 			return err
+		}
+		if o.replay.file != "" {
+			return cmp.Or(o.check(f), o.loadReplay(f))
 		}
 		if o.fleet != nil {
 			return o.check(f)
@@ -83,9 +95,22 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	}
 }
 
+// findServer makes --server the program of the members.
+func (o *options) findServer() error {
+	if o.server == "" {
+		return nil
+	}
+	path, err := exec.LookPath(o.server)
+	if err != nil {
+		return fmt.Errorf("--server: %w", err)
+	}
+	o.Program = func() (string, error) { return filepath.Abs(path) }
+	return nil
+}
+
 func (o *options) check(f *flags.Set) error {
 	if o.running() {
-		startOnly := []string{"members", "rtt", "slow-disk", "sluice-flags", "cpuprofile"}
+		startOnly := []string{"members", "rtt", "slow-disk", "sluice-flags", "cpuprofile", "server", "jaeger"}
 		for _, name := range mailboxes.Names() {
 			startOnly = append(startOnly, "mailbox-"+name)
 		}
@@ -111,6 +136,8 @@ func (o *options) check(f *flags.Set) error {
 	switch {
 	case min(o.spec.Ops, o.spec.Clients, o.conns, o.spec.Keys, o.spec.Watchers, o.members) < 1:
 		return errors.New("--ops, --clients, --conns, --keys, --watchers and --members must be at least 1")
+	case o.jaeger != "" && (o.server != "" || o.fleet != nil):
+		return errors.New("--jaeger cannot be used with --server or the fleet workload")
 	case o.spec.Ops < o.spec.Clients:
 		return errors.New("--ops must be at least --clients")
 	case o.spec.Size < 0 || o.spec.Size > valueBytesMax:
@@ -142,6 +169,12 @@ func (o *options) describe() string {
 	}
 	if o.slowDisk.Delay > 0 {
 		target += "; " + o.slowDisk.String()
+	}
+	if o.jaeger != "" {
+		target += ", traced"
+	}
+	if o.replay.recording != nil {
+		return o.describeReplay() + ", " + target
 	}
 	if o.fleet != nil {
 		return o.fleet.String() + ", " + target

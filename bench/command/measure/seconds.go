@@ -68,6 +68,9 @@ func (r Run) warnings() (all []string) {
 		all = append(all, fmt.Sprintf("%s: the throughput leaves out %s. Their latency lasts until they failed.",
 			r.Workload, term.Count(r.Failed, "failed request")))
 	}
+	if r.Restarted {
+		all = append(all, r.Workload+": a member restarted, so the servers' costs are unknown.")
+	}
 	if r.EndedEarly {
 		all = append(all, r.Workload+": the run ended early, because more writes might have filled the database quota.")
 	}

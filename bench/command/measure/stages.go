@@ -7,6 +7,7 @@ import (
 	"fmt"
 	goruntime "runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -33,6 +34,7 @@ Loads Sluice and shows throughput, latency, the time spent in each stage, and tu
 var commands = []help.Command{
 	{Name: "stages", Summary: "the default: measure each stage"},
 	{Name: "sweep", Summary: "measure several values of one or two settings"},
+	{Name: "record", Summary: "record the traffic of a running cluster, for --replay"},
 	{Name: "local", Summary: "run a cluster on this machine"},
 }
 
@@ -58,6 +60,12 @@ type StageResults struct {
 	Run    Run      // of the first workload
 	More   []Run    `json:",omitempty"` // of the other workloads
 
+	// These say what a comparison must mention if it differs. Older files lack them.
+	Endpoints []string          `json:",omitempty"`
+	Length    string            `json:",omitempty"` // of a run
+	Settings  map[string]string `json:",omitempty"`
+	Recorded  time.Time         `json:",omitzero"` // when the replayed recording began
+
 	Names map[string]string `json:"-"` // of the members, by hexadecimal ID
 }
 
@@ -73,6 +81,7 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 		"Latency then counts from when an operation was due")
 	f.DurationVar(&o.spec.Duration, "duration", 0, "run each workload for this `duration` instead of --ops, and print "+
 		"a line each second")
+	finishSpeed := o.registerSpeed(f)
 	f.BoolVar(&o.tables, "details", false, "print every member's stages, mailboxes and gates")
 	if err := f.Read(args, h.Stdout); err != nil {
 		return nil, err
@@ -86,7 +95,10 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	if err := o.checkDuration(f); err != nil {
 		return nil, err
 	}
-	if err := finish(); err != nil || o.profile == "" {
+	if err := finish(); err != nil {
+		return nil, err
+	}
+	if err := finishSpeed(); err != nil || o.profile == "" {
 		return o, err
 	}
 	o.extra = append(o.extra, "--enable-pprof")
@@ -117,9 +129,14 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	defer func() { err = errors.Join(err, t.close(ctx)) }()
 	now := &StageResults{
 		Format: saved.Format, Began: time.Now().UTC(), Load: o.describe(), CPUs: goruntime.NumCPU(), Flags: o.extra,
+		Endpoints: o.remote.Endpoints, Length: o.length(), Settings: t.settings(ctx),
 	}
 	w := term.NewWriter(o.Stdout)
 	w.Linef("%s", now.Load)
+	if r := o.replay.recording; r != nil {
+		now.Recorded = r.Began
+		w.Linef("%s", strings.Join(r.Describe(), "\n"))
+	}
 	if o.running() {
 		w.Linef("Writing under %s, which is removed afterwards.\n"+
 			"Server costs cover only the members in --endpoints.", t.session.Prefix)
@@ -139,6 +156,9 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	} else {
 		w.Linef("%s", strings.TrimSuffix(now.screen(t, before), "\n"))
 	}
+	if r := o.replay.recording; r != nil {
+		now.printReplay(w, r, before)
+	}
 	return errors.Join(w.Err(), now.page(t, before).Store(o.report), saved.Write(o.save, now))
 }
 
@@ -154,6 +174,10 @@ func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err e
 	}
 	progress := term.NewProgress(o.Stderr)
 	defer progress.Clear()
+	if o.replay.search {
+		run, err := t.searchSpeed(ctx, o.workloads[0])
+		return slices.DeleteFunc([]Run{run}, func(r Run) bool { return r.Rate == 0 }), err
+	}
 	for _, w := range o.workloads {
 		t.eachSecond = func(s builtin.Second) { term.NewWriter(o.Stderr).Linef("%s", secondLine(w.Name, s)) }
 		if o.spec.Duration == 0 {
@@ -231,11 +255,14 @@ func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
 func runsAgainst(was, is Run) term.Table {
 	t := term.Table{Head: []string{is.Workload, "before", "now", "change"}, Keys: 1}
 	row := func(name string, a, b float64) {
-		if a > 0 {
+		if a > 0 && (b > 0 || !is.Restarted) {
 			t.Rows = append(t.Rows, []string{name, chart.Number(a), chart.Number(b), term.Change(a, b)})
 		}
 	}
 	row("ops/s", was.Rate, is.Rate)
+	if was.Failed+is.Failed > 0 {
+		t.Rows = append(t.Rows, []string{"failed", strconv.Itoa(was.Failed), strconv.Itoa(is.Failed), ""})
+	}
 	row("p50 us", was.P50, is.P50)
 	row("p99 us", was.P99, is.P99)
 	row("server CPU us/op", was.CPU, is.CPU)

@@ -30,6 +30,9 @@ func (o *options) describeRun(p *page.Page, began time.Time, facts ...page.Fact)
 		{Name: "Load", Value: o.describe()}, {Name: "Member flags", Value: strings.Join(o.extra, " ")}, machine,
 		{Name: "Started", Value: began.Format(dateLayout)},
 	}, facts...)...)
+	if r := o.replay.recording; r != nil {
+		p.Section("What was recorded, and what is modelled", r.Describe()...)
+	}
 }
 
 // Hardware describes this machine.
@@ -55,9 +58,13 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 	rates := chart.Series{}
 	for _, run := range r.runs() {
 		names, rates.Y = append(names, run.Workload), append(rates.Y, run.Rate)
-		results = append(results, fmt.Sprintf("%s: %.0f ops/s at a p99 of %s", run.Workload, run.Rate, page.Duration(run.P99)))
+		result := fmt.Sprintf("%s: %.0f ops/s at a p99 of %s", run.Workload, run.Rate, page.Duration(run.P99))
+		if run.Failed > 0 {
+			result += ", with " + term.Count(run.Failed, "failed request")
+		}
+		results = append(results, result)
 	}
-	p.Verdict(page.Plain, strings.Join(results, "; "), r.summarizeChanges(before))
+	p.Verdict(page.Plain, cmp.Or(r.growth(before), strings.Join(results, "; ")), r.summarizeChanges(before))
 	t.drawAdvice(p, r.runs())
 	if before != nil {
 		for _, run := range r.runs() {
@@ -69,6 +76,9 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 		length = page.Fact{Name: "Time per workload", Value: t.spec.Duration.String()}
 	}
 	t.describeRun(p, r.Began, length, page.Fact{Name: "Server", Value: r.Run.Server})
+	if recorded := t.replay.recording; recorded != nil {
+		p.Table("The replay beside the recording", replayTable(recorded, r.Run))
+	}
 	for _, run := range r.runs() {
 		run.draw(p, t.unmetered)
 		run.drawSeconds(p)
@@ -146,7 +156,9 @@ func (r *StageResults) drawAgainst(p *page.Page, before *StageResults, is Run) {
 		}
 	}
 	p.Bars(rate)
-	p.Bars(compare("Server CPU per op", was.CPU, is.CPU, page.Duration))
+	if !was.Restarted && !is.Restarted {
+		p.Bars(compare("Server CPU per op", was.CPU, is.CPU, page.Duration))
+	}
 	p.Bars(compare("p50", was.P50, is.P50, page.Duration))
 	p.Bars(compare("p99", was.P99, is.P99, page.Duration))
 	drawBreakdowns(p, labels, []Run{was, is})

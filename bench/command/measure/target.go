@@ -41,6 +41,9 @@ type Run struct {
 	Failed     int              `json:",omitempty"` // operations of a timed run
 	EndedEarly bool             `json:",omitempty"` // a timed run, to stay within the database quota
 
+	Restarted bool `json:",omitempty"` // a member did, so that the costs are unknown
+
+	Replay *Replayed      `json:",omitempty"`
 	Writes *Speed         `json:",omitempty"` // in the watch workload, where the figures above are of the events
 	Advice *advice.Advice `json:",omitempty"`
 	Fleet  *fleet.Result  `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
@@ -115,9 +118,13 @@ func (t *target) start(ctx context.Context, memberFlags []string) error {
 	}
 	c, err := launch.New(launch.Config{
 		Program: program, Count: t.members, Flags: memberFlags, RTT: t.rtt, SlowDisk: t.slowDisk,
+		Env: t.jaeger.MemberEnv(),
 	})
 	if err != nil {
 		return err
+	}
+	for _, d := range c.Members {
+		d.Extra = append(t.jaeger.MemberFlags(d.Name), d.Extra...)
 	}
 	if err := c.StartWatched(ctx); err != nil {
 		return err
@@ -210,6 +217,11 @@ func (t *target) measure(ctx context.Context, w builtin.Workload, seed uint64) (
 	if result.Writes != nil {
 		r.Writes = new(speedOf(result.Writes))
 	}
+	if sent, seconds := result.Traffic, result.Elapsed.Seconds(); sent != nil {
+		r.Replay = &Replayed{Speed: spec.Speed, Traffic: builtin.Traffic{
+			Writes: sent.Writes / seconds, Bytes: sent.Bytes / seconds, Events: sent.Events / seconds,
+		}}
+	}
 	after, err := t.read(ctx)
 	if errBefore != nil {
 		err = errBefore
@@ -220,11 +232,17 @@ func (t *target) measure(ctx context.Context, w builtin.Workload, seed uint64) (
 	} else if err != nil {
 		return r, err
 	}
+	t.addCosts(&r, n, before, after)
+	return r, nil
+}
+
+// addCosts completes a run of n operations from the members' metrics.
+func (t *target) addCosts(r *Run, n float64, before, after []readings) {
 	gained := readings{}
 	for i, now := range after {
 		diff := now.since(before[i])
 		if diff["process_start_time_seconds"] > 1 { // the member has restarted, and so have its counters
-			diff = now
+			diff, r.Restarted = now, true
 		}
 		for name, v := range diff {
 			gained[name] += v
@@ -241,7 +259,30 @@ func (t *target) measure(ctx context.Context, w builtin.Workload, seed uint64) (
 	if others := gained.requests() - n; others > n/20 {
 		r.Others = others
 	}
-	return r, nil
+	if r.Restarted {
+		r.CPU, r.Fsyncs, r.Allocs = 0, 0, 0
+	}
+}
+
+// settings returns the tunable settings of the first member, or nil if it does not show them.
+func (t *target) settings(ctx context.Context) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, t.remote.CommandTimeout)
+	defer cancel()
+	if t.tuner == nil {
+		return nil
+	}
+	members, _ := t.tuner.Members(ctx) // etcd has none
+	if len(members) == 0 {
+		return nil
+	}
+	list, _ := members[0].List(ctx)
+	values := map[string]string{}
+	for _, v := range list {
+		if v.Unit.Numeric() {
+			values[v.Name] = v.Value
+		}
+	}
+	return values
 }
 
 // memberNames returns the members' names by hexadecimal ID, or none if the cluster does not list them.

@@ -43,11 +43,6 @@ type Member struct {
 
 // Connect opens conns connections, spread over the endpoints, and chooses a unique prefix. It writes nothing.
 func (o *Options) Connect(ctx context.Context, conns int) (*builtin.Session, []Member, error) {
-	for _, endpoint := range o.Endpoints {
-		if err := o.probe(ctx, endpoint); err != nil {
-			return nil, nil, fmt.Errorf("cannot reach %s: %w", endpoint, err)
-		}
-	}
 	prefix := o.Prefix + strings.ToLower(rand.Text()[:prefixRandomChars]) + "/"
 	s := &builtin.Session{Prefix: prefix, Timeout: o.CommandTimeout, Etcdctl: o.command}
 	s.Dial = func() (*clientv3.Client, error) { return o.connect(o.Endpoints...) }
@@ -59,8 +54,18 @@ func (o *Options) Connect(ctx context.Context, conns int) (*builtin.Session, []M
 	return s, members, nil
 }
 
+// ConnectToRead returns a client of the first endpoint, for a user who may read the keys below Prefix.
+func (o *Options) ConnectToRead(ctx context.Context) (*clientv3.Client, []Member, error) {
+	members, err := o.identify(ctx, "read", cmp.Or(o.Prefix, "\x00")) // counting all keys would delay etcd's writes
+	if err != nil {
+		return nil, nil, err
+	}
+	c, err := o.connect(o.Endpoints[0])
+	return c, members, err
+}
+
 func (o *Options) open(ctx context.Context, s *builtin.Session, conns int) (members []Member, err error) {
-	if members, err = o.identify(ctx, s.Prefix); err != nil {
+	if members, err = o.identify(ctx, "read and write", s.Prefix, clientv3.WithPrefix()); err != nil {
 		return nil, err
 	}
 	if s.Cluster, err = o.connect(o.Endpoints...); err != nil {
@@ -115,9 +120,16 @@ func (o *Options) probe(ctx context.Context, endpoint string) error {
 	return ctx.Err()
 }
 
-// identify checks that all endpoints belong to one cluster and allow access to prefix. Keys written to a second
+// identify checks that all endpoints belong to one cluster and allow access to key. Keys written to a second
 // cluster would escape the cleanup.
-func (o *Options) identify(ctx context.Context, prefix string) (members []Member, err error) {
+func (o *Options) identify(
+	ctx context.Context, access, key string, options ...clientv3.OpOption,
+) (members []Member, err error) {
+	for _, endpoint := range o.Endpoints {
+		if err := o.probe(ctx, endpoint); err != nil {
+			return nil, fmt.Errorf("cannot reach %s: %w", endpoint, err)
+		}
+	}
 	var cluster uint64
 	for i, endpoint := range o.Endpoints {
 		c, err := o.connect(endpoint)
@@ -125,7 +137,7 @@ func (o *Options) identify(ctx context.Context, prefix string) (members []Member
 			return nil, err
 		}
 		call, cancel := context.WithTimeout(ctx, o.CommandTimeout)
-		resp, err := c.Get(call, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		resp, err := c.Get(call, key, append(options, clientv3.WithCountOnly())...)
 		cancel()
 		_ = c.Close() // nothing is in flight
 		switch {
@@ -134,8 +146,8 @@ func (o *Options) identify(ctx context.Context, prefix string) (members []Member
 		case errors.Is(err, rpctypes.ErrUserEmpty):
 			return nil, fmt.Errorf("%s requires authentication: give --user or a client certificate", endpoint)
 		case errors.Is(err, rpctypes.ErrPermissionDenied):
-			return nil, fmt.Errorf("permission denied: the user needs read and write access to the prefix %q; "+
-				"--prefix chooses another", o.Prefix)
+			return nil, fmt.Errorf("permission denied: the user needs %s access to the prefix %q; "+
+				"--prefix chooses another", access, o.Prefix)
 		case err != nil:
 			return nil, fmt.Errorf("read from %s: %w", endpoint, err)
 		case i > 0 && resp.Header.ClusterId != cluster:

@@ -30,6 +30,8 @@ type Spec struct {
 	Watchers int // in the watch workload
 	// Rate is the number of operations that are due per second. With 0, each client sends without a pause.
 	Rate float64
+	// Speed is the multiple of a recording's pace; see Replay. It needs a Duration.
+	Speed float64
 	// Duration, if set, ends the run before Ops is reached. Such a run outlasts an unavailable member.
 	Duration time.Duration
 }
@@ -47,6 +49,8 @@ type Result struct {
 	Fifths []float64
 	// Writes is set if Elapsed and Latency last until the events are delivered. It ends with the writers' responses.
 	Writes *Result
+	// Traffic is set for a replay.
+	Traffic *Traffic
 }
 
 // Job is a prepared run of one workload. The caller must call Close.
@@ -59,6 +63,8 @@ type Job struct {
 	spec    Spec
 	value   string
 	operate func(ctx context.Context, c *clientv3.Client, g *rand.Rand, due time.Time) error
+	paced   func()         // if set, it sends all operations in place of operate
+	traffic func() Traffic // may be nil
 	// delivered, if set, waits for the events of this many writes. The watchers record their latencies.
 	delivered func(ctx context.Context, writes int) error
 
@@ -113,11 +119,18 @@ func (s *Session) warmUp(ctx context.Context) error {
 func (j *Job) Run(seed uint64) (Result, error) {
 	j.began = time.Now()
 	seconds := j.countSeconds()
-	j.send(seed)
+	if j.paced != nil {
+		j.paced()
+	} else {
+		j.send(seed)
+	}
 	// The wait for a lost member's last requests to time out is not part of the run.
 	elapsed := max(j.responded, min(time.Since(j.began), j.spec.Duration))
 	result := Result{Ops: j.calls.Succeeded, Failed: j.calls.Failed, Elapsed: elapsed, Latency: &j.calls.Latency}
 	result.Seconds = seconds()
+	if j.traffic != nil {
+		result.Traffic = new(j.traffic())
+	}
 	if result.Ops == 0 {
 		j.stop(cmp.Or(j.calls.FirstErr, errors.New("no operation began in time")))
 	}
@@ -159,15 +172,16 @@ func (j *Job) send(seed uint64) {
 		random[slot] = rand.New(rand.NewPCG(seed, uint64(slot)))
 	}
 	_ = plan.Run(j.running, func(ctx context.Context, call loop.Call) error { // Run reports the cause of j.running
-		return j.step(ctx, j.session.Conns[call.Slot%len(j.session.Conns)], random[call.Slot], call.Due)
+		c := j.session.Conns[call.Slot%len(j.session.Conns)]
+		return j.step(ctx, c, func(ctx context.Context) error { return j.operate(ctx, c, random[call.Slot], call.Due) })
 	}, j.record)
 }
 
 // step performs one operation. An error stops the job, unless it is temporary and the run is timed.
-func (j *Job) step(ctx context.Context, c *clientv3.Client, g *rand.Rand, due time.Time) error {
+func (j *Job) step(ctx context.Context, c *clientv3.Client, operate func(context.Context) error) error {
 	ctx, cancel := j.session.Request(ctx)
 	defer cancel()
-	err := j.operate(ctx, c, g, due)
+	err := operate(ctx)
 	if err == nil {
 		return nil
 	}
@@ -192,8 +206,16 @@ func unavailable(err error) bool {
 	return status.Code(err) == codes.Unavailable
 }
 
-// record counts an operation, unless the end of the job has cut it off. After a failure, its client pauses.
+// record counts an operation. After a failure, its client pauses.
 func (j *Job) record(o loop.Outcome) {
+	j.count(o)
+	if o.Err != nil && j.running.Err() == nil {
+		time.Sleep(failurePause)
+	}
+}
+
+// count counts an operation, unless the end of the job has cut it off.
+func (j *Job) count(o loop.Outcome) {
 	if o.Err != nil && j.running.Err() != nil {
 		return
 	}
@@ -207,9 +229,6 @@ func (j *Job) record(o loop.Outcome) {
 		}
 	}
 	j.mu.Unlock()
-	if o.Err != nil {
-		time.Sleep(failurePause)
-	}
 }
 
 func (j *Job) recordEvent(delay time.Duration) {

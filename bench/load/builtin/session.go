@@ -50,6 +50,7 @@ type Session struct {
 	leases  []clientv3.LeaseID
 	// revisions holds the last known mod revision of each key in the filled collections.
 	revisions map[string][]atomic.Int64
+	exists    []bool // by key of a recording; nil until its keys are written
 }
 
 func (s *Session) namespace(collection string, n int) string {
@@ -73,35 +74,63 @@ func (s *Session) fill(ctx context.Context, collection string, spec Spec) error 
 		return nil
 	}
 	value, revisions := string(noise(spec.Size)), make([]atomic.Int64, spec.Keys)
-	batch := min(fillOpsMax, max(1, fillBytesMax/(spec.Size+1)))
-	for first := 0; first < spec.Keys; {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		var ops []clientv3.Op
-		for n := first; n < min(first+batch, spec.Keys); n++ {
-			ops = append(ops, clientv3.OpPut(s.key(collection, n), value))
-		}
-		call, cancel := s.Request(ctx)
-		resp, err := s.Cluster.Txn(call).Then(ops...).Commit()
-		cancel()
-		if batch > 1 && (errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)) {
-			batch /= 2
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("write the keys to be read: %w", err)
-		}
-		for range ops {
-			revisions[first].Store(resp.Header.Revision)
-			first++
-		}
+	err := s.putAll(ctx, spec.Keys, func(n int) clientv3.Op { return clientv3.OpPut(s.key(collection, n), value) },
+		func(n int, revision int64) { revisions[n].Store(revision) })
+	if err != nil {
+		return err
 	}
 	if s.revisions == nil {
 		s.revisions = map[string][]atomic.Int64{}
 	}
 	s.revisions[collection] = revisions
 	return nil
+}
+
+// putAll sends count puts in transactions, and calls written for each.
+func (s *Session) putAll(
+	ctx context.Context, count int, put func(n int) clientv3.Op, written func(n int, revision int64),
+) error {
+	for first, batch := 0, fillOpsMax; first < count; {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		var ops []clientv3.Op
+		for n, bytes := first, 0; n < min(first+batch, count); n++ {
+			op := put(n)
+			bytes += len(op.ValueBytes())
+			if n > first && bytes > fillBytesMax {
+				break
+			}
+			ops = append(ops, op)
+		}
+		call, cancel := s.Request(ctx)
+		resp, err := s.Cluster.Txn(call).Then(ops...).Commit()
+		cancel()
+		if len(ops) > 1 && (errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)) {
+			batch = len(ops) / 2
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("write the keys to be read: %w", err)
+		}
+		for range ops {
+			written(first, resp.Header.Revision)
+			first++
+		}
+	}
+	return nil
+}
+
+// Compact removes the history of all keys, and waits for that. It must not be called on a user's cluster.
+func (s *Session) Compact(ctx context.Context) error {
+	now, err := s.Cluster.Get(ctx, s.Prefix)
+	if err == nil {
+		_, err = s.Cluster.Compact(ctx, now.Header.Revision, clientv3.WithCompactPhysical())
+	}
+	if errors.Is(err, rpctypes.ErrCompacted) { // nothing was written
+		return nil
+	}
+	return err
 }
 
 // NoteWrite makes Clean look for keys. A load that sends its own requests calls it before its first write.

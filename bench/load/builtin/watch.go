@@ -70,12 +70,18 @@ func prepareWatch(ctx context.Context, j *Job) error {
 func (j *Job) watch(
 	ctx context.Context, c *clientv3.Client, collection string, handle func(*clientv3.Event), opts ...clientv3.OpOption,
 ) error {
+	return j.watchKeys(ctx, c, j.session.Prefix+collection+"/", handle, append(opts, clientv3.WithPrefix())...)
+}
+
+// watchKeys is watch for any key or range.
+func (j *Job) watchKeys(
+	ctx context.Context, c *clientv3.Client, key string, handle func(*clientv3.Event), opts ...clientv3.OpOption,
+) error {
 	late := time.AfterFunc(j.session.Timeout, func() {
 		j.stop(fmt.Errorf("%s did not create a watch within %v", c.Endpoints()[0], j.session.Timeout))
 	})
 	defer late.Stop()
-	opts = append(opts, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
-	responses := c.Watch(ctx, j.session.Prefix+collection+"/", opts...)
+	responses := c.Watch(ctx, key, append(opts, clientv3.WithCreatedNotify())...)
 	if created, open := <-responses; !open || created.Err() != nil {
 		return fmt.Errorf("create a watch: %w", cmp.Or(context.Cause(ctx), created.Err(), errWatchClosed))
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/load/recording"
 )
 
 // keyOverhead is a generous estimate of the database space of one revision, apart from its value.
@@ -19,22 +21,23 @@ const keyOverhead = 200
 type Workload struct {
 	Name, Summary string
 
-	fills      string  // the collection that must exist before the run; empty for none
-	writeShare float64 // the fraction of operations that store a value
-	valueBytes int     // the mean size of those values; 0 if Spec.Size sets it
+	fills      string               // the collection that must exist before the run; empty for none
+	writeShare float64              // the fraction of operations that store a value
+	valueBytes int                  // the mean size of those values; 0 if Spec.Size sets it
+	recorded   *recording.Recording // of a replay
 	prepare    func(ctx context.Context, j *Job) error
 }
 
 // Workloads returns all workloads.
 func Workloads() []Workload {
 	return []Workload{
-		{"put", "puts of random keys", "", 1, 0, reads(0)},
-		{"get", "linearizable gets of random keys", things, 0, 0, reads(10)},
-		{"serializable", "serializable gets of random keys", things, 0, 0, reads(10, clientv3.WithSerializable())},
-		{"mixed", "nine gets to one put", things, 0.1, 0, reads(9)},
-		{"kubernetes", "conditional updates, gets, lists and leased events, and a watch", pods, 0.6, 0, prepareKubernetes},
-		{"apiserver", "the requests, sizes and watches of a real kube-apiserver", "", 0.75, 2500, prepareAPIServer},
-		{"watch", "puts that every watcher receives; reports the events and the puts", "", 1, 0, prepareWatch},
+		{"put", "puts of random keys", "", 1, 0, nil, reads(0)},
+		{"get", "linearizable gets of random keys", things, 0, 0, nil, reads(10)},
+		{"serializable", "serializable gets of random keys", things, 0, 0, nil, reads(10, clientv3.WithSerializable())},
+		{"mixed", "nine gets to one put", things, 0.1, 0, nil, reads(9)},
+		{"kubernetes", "conditional updates, gets, lists and leased events, and a watch", pods, 0.6, 0, nil, prepareKubernetes},
+		{"apiserver", "the requests, sizes and watches of a real kube-apiserver", "", 0.75, 2500, nil, prepareAPIServer},
+		{"watch", "puts that every watcher receives; reports the events and the puts", "", 1, 0, nil, prepareWatch},
 	}
 }
 
@@ -67,7 +70,11 @@ func (s *Session) Growth(w Workload, spec Spec) float64 {
 	if w.fills != "" && s.revisions[w.fills] == nil {
 		writes += float64(spec.Keys)
 	}
-	return 2 * writes * float64(cmp.Or(w.valueBytes, spec.Size)+keyOverhead)
+	growth := 2 * writes * float64(cmp.Or(w.valueBytes, spec.Size)+keyOverhead)
+	if r := w.recorded; r != nil && s.exists == nil {
+		growth += 2 * float64(r.StoredBytes+keyOverhead*int64(r.StoredKeys))
+	}
+	return growth
 }
 
 const things = "things"

@@ -2,11 +2,13 @@
 package saved
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 
+	"sluice/internal/datadir"
 	"sluice/internal/keyfile"
 )
 
@@ -40,14 +42,28 @@ func Read[T any](path string) (*T, error) {
 	return results, nil
 }
 
+// CheckApart refuses paths of which two name one file, so that no output replaces an input or another output. It skips
+// empty paths.
+func CheckApart(paths ...string) error {
+	for i, path := range paths {
+		for _, earlier := range paths[:i] {
+			info, err := os.Stat(path)
+			if path != "" && earlier != "" && datadir.Same(path, earlier) && (err != nil || info.Mode().IsRegular()) {
+				return fmt.Errorf("cannot save the results: %s is given twice, and would be overwritten", path)
+			}
+		}
+	}
+	return nil
+}
+
 // CheckWritable reports a file that could not be written after a run. Of these, only results may replace the file of
 // --against, earlier. It changes no file, and skips empty paths.
 func CheckWritable(earlier, results string, others ...string) error {
-	baseline, _ := os.Stat(earlier) // Read reports its errors
-	for i, path := range append([]string{results}, others...) {
-		if target, err := os.Stat(path); err == nil && i > 0 && os.SameFile(target, baseline) {
-			return fmt.Errorf("cannot save the results: %s would overwrite the file of --against", path)
-		}
+	outputs := append([]string{results}, others...)
+	if err := cmp.Or(CheckApart(outputs...), CheckApart(append([]string{earlier}, others...)...)); err != nil {
+		return err
+	}
+	for _, path := range outputs {
 		info, err := os.Lstat(path)
 		exists := err == nil
 		if path == "" || exists && !info.Mode().IsRegular() && !info.IsDir() { // opening a pipe would end its reader

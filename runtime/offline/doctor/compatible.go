@@ -20,7 +20,7 @@ func checkCompatible(ctx context.Context, c bootstrap.Config, report Report) (Re
 	}
 	refused := Report{
 		identity: report.identity, verdict: tooOld, warning: list("Reason:", []string{refusal.Reason}),
-		footer: `See "Migrating from etcd" in docs/upgrading.md.`,
+		footer: `See "From etcd 3.4 and 3.5" in docs/migrating.md.`,
 	}
 	for _, o := range refusal.Options {
 		refused.options = append(refused.options, option{text: o.Text, commands: o.Commands})

@@ -12,7 +12,7 @@ import (
 	"sluice/stages/apply/members"
 )
 
-const seeManual = `see "Migrating from etcd" in docs/upgrading.md`
+const seeManual = `see "From etcd 3.4 and 3.5" in docs/migrating.md`
 
 // Refusal says why Sluice does not start from a directory, and how to go on.
 type Refusal struct {

@@ -60,6 +60,8 @@ func memberTable(c *statuspage.Cluster, members []statuspage.Member) string {
 			version = cmp.Or(version, statuspage.VersionPrefix+f.Version)
 			if m.Reach == statuspage.Live {
 				applied = strconv.FormatUint(f.Raft.Applied, 10)
+			}
+			if m.Reach == statuspage.Live && f.Up > 0 { // etcd does not say
 				uptime = calls.Duration(max(math.Floor(f.Up), 1))
 			}
 		}

@@ -35,15 +35,21 @@ func three(t *testing.T) []string {
 	return []string{program, program, program}
 }
 
+// runStatus returns the program's exit status, and its output with the wrapped lines joined.
+func runStatus(t *testing.T, args ...string) (code int, out string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), testkit.Sluice(t), args...)
+	raw, _ := cmd.CombinedOutput() // the caller checks the exit status
+	return cmd.ProcessState.ExitCode(), regexp.MustCompile(`\n  (\S)`).ReplaceAllString(string(raw), " $1")
+}
+
 // await runs the program until it exits with code and prints every pattern. It returns the output with its wrapped
 // lines joined.
 func await(t *testing.T, args []string, code int, patterns ...string) string {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		cmd := exec.CommandContext(t.Context(), testkit.Sluice(t), args...)
-		raw, _ := cmd.CombinedOutput() // the exit status is checked below
-		out := regexp.MustCompile(`\n  (\S)`).ReplaceAllString(string(raw), " $1")
-		matches := cmd.ProcessState.ExitCode() == code
+		got, out := runStatus(t, args...)
+		matches := got == code
 		for _, pattern := range patterns {
 			matches = matches && regexp.MustCompile(pattern).MatchString(out)
 		}
@@ -51,7 +57,7 @@ func await(t *testing.T, args []string, code int, patterns ...string) string {
 			return out
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("sluice %q: want exit status %d and %q, got %v:\n%s", args, code, patterns, cmd.ProcessState, raw)
+			t.Fatalf("sluice %q: want exit status %d and %q, got %v:\n%s", args, code, patterns, got, out)
 		}
 	}
 }
@@ -178,8 +184,8 @@ func TestEtcdAndOlderMembersAreShown(t *testing.T) {
 	etcd.Extra = append(etcd.Extra, "--quota-backend-bytes=1000000")
 	must(t, c.Start(t.Context()))
 	await(t, statusOf(current), 0, `m2 .* sluice-0`, `m3 .* unknown +etcd-3\.7\.4`, `m2 .* 2 GiB`)
-	await(t, statusOf(older), 1, `may be etcd or an older Sluice`)
-	await(t, statusOf(etcd), 1, `may be etcd`)
+	await(t, statusOf(older), 0, `as m1 sees it`)
+	await(t, statusOf(etcd), 0, `as m1 sees it`)
 	await(t, []string{"status", "--endpoint", etcd.Client + "," + older.Client + "," + current.Client}, 0,
 		`as m1 sees it`, `\nOK: `)
 

@@ -2,13 +2,9 @@ package status
 
 import (
 	"context"
-	"net"
 	"net/http"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/internal/text"
 	"sluice/server/internal/adminclient"
@@ -23,14 +19,7 @@ func isWorkingProxy(ctx context.Context, client *adminclient.Client) bool {
 // behindProxy returns the IDs of the member that a gRPC proxy forwards to. It does not log in, so they are empty if
 // authentication is enabled.
 func behindProxy(ctx context.Context, client *adminclient.Client) (cluster, member string) {
-	security := insecure.NewCredentials()
-	if client.Used.Secure() {
-		security = credentials.NewTLS(client.Target.TLS)
-	}
-	conn, err := grpc.NewClient("passthrough:///"+client.Used.Host(), grpc.WithTransportCredentials(security),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return client.Target.Dialer.DialContext(ctx, "tcp", address)
-		}))
+	conn, err := client.Used.Dial()
 	if err != nil {
 		return "", ""
 	}

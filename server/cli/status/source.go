@@ -21,6 +21,7 @@ import (
 
 // source fetches a cluster's figures from every endpoint.
 type source struct {
+	target  adminclient.Target
 	clients []*adminclient.Client // one for each endpoint
 	timeout time.Duration
 }
@@ -35,7 +36,7 @@ type response struct {
 }
 
 func newSource(t adminclient.Target, timeout time.Duration) (*source, error) {
-	s := &source{timeout: timeout}
+	s := &source{target: t, timeout: timeout}
 	endpoints := t.Endpoints
 	for i := range max(len(endpoints), 1) {
 		if len(endpoints) > 0 {
@@ -59,11 +60,33 @@ func (s *source) close() {
 // fetch returns the cluster as the first working endpoint sees it, with findings about the other endpoints. If none
 // works, that is the only finding.
 func (s *source) fetch(ctx context.Context) *statuspage.Cluster {
-	c := merge(s.askAll(ctx))
+	c := merge(s.view(ctx))
 	if slices.ContainsFunc(c.Findings, func(f findings.Finding) bool { return f.Kind == condition.OtherCluster }) {
-		return merge(s.askAll(ctx)) // a restart or a new member between two responses looks like a copy
+		return merge(s.view(ctx)) // a restart or a new member between two responses looks like a copy
 	}
 	return c
+}
+
+// view returns the endpoints' responses. If none has Sluice's status, what etcd's API shows comes first.
+func (s *source) view(ctx context.Context) []response {
+	responses := s.askAll(ctx)
+	if len(s.target.Endpoints) == 0 || slices.ContainsFunc(responses, func(r response) bool { return r.err == nil }) {
+		return responses
+	}
+	var etcd []string
+	for i, r := range responses {
+		if errors.Is(r.err, adminclient.ErrUnsupported) {
+			etcd = append(etcd, s.target.Endpoints[i])
+		}
+	}
+	if etcd == nil {
+		return responses
+	}
+	first := s.askEtcd(ctx, etcd)
+	if first.err != nil { // it says more than that the status is not supported
+		responses = slices.DeleteFunc(responses, func(r response) bool { return errors.Is(r.err, adminclient.ErrUnsupported) })
+	}
+	return slices.Insert(responses, 0, first)
 }
 
 // Once a member with a leader has reported another as unreachable, the exit status is decided. The other endpoints

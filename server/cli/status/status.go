@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -44,13 +45,16 @@ Shows what needs attention in a cluster, and each member's state and database, a
 them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if nothing
 needs attention, 1 if something does, and 2 for a usage error. Notices and most differences in
 settings are shown, but leave the status at 0. With --since or --at, it is 1 for an incident.
+It also reads a cluster of etcd members, as far as their API allows.
 
   sluice status --data-dir /var/lib/etcd
   sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch
+  sluice status --compare
   sluice status --since 2h
   sluice status --at 14:05`,
 	Flags: []help.Flag{
 		{Name: "watch", Help: "refresh every two seconds until interrupted; -o json prints a line each time"},
+		{Name: "compare", Help: "also compare all members' data at one revision; this needs the root role"},
 		{Name: "since", Value: "TIME", Help: "list the incidents and events since then, such as 2h, 7d or 14:05"},
 		{Name: "at", Value: "TIME", Help: "show the status and the advice of that minute, in the local zone"},
 	},
@@ -59,6 +63,7 @@ settings are shown, but leave the status at 0. With --since or --at, it is 1 for
 type options struct {
 	adminclient.Flags
 	watch     bool
+	compare   bool
 	since, at time.Time // zero unless the history is asked for
 }
 
@@ -105,6 +110,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 func parse(args, environ []string) (o options, err error) {
 	fs := flag.NewFlagSet(Verb, flag.ContinueOnError)
 	fs.BoolVar(&o.watch, "watch", false, "")
+	fs.BoolVar(&o.compare, "compare", false, "")
 	for name, at := range map[string]*time.Time{"since": &o.since, "at": &o.at} {
 		fs.Func(name, "", func(value string) (err error) {
 			*at, err = parsePast(value, time.Now())
@@ -112,8 +118,10 @@ func parse(args, environ []string) (o options, err error) {
 		})
 	}
 	rest, err := o.Parse(fs, args, environ)
-	if since, at := !o.since.IsZero(), !o.at.IsZero(); err == nil && (since && at || o.watch && (since || at)) {
-		err = errors.New("give only one of --watch, --since and --at")
+	o.AllMembers = o.compare
+	modes := []bool{o.watch, o.compare, !o.since.IsZero(), !o.at.IsZero()}
+	if err == nil && len(slices.DeleteFunc(modes, func(given bool) bool { return !given })) > 1 {
+		err = errors.New("give only one of --watch, --compare, --since and --at")
 	}
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("unexpected argument %q", rest[0])
@@ -142,6 +150,9 @@ func liveFeatures(c *statuspage.Cluster) (features []findings.Features) {
 func (o *options) show(ctx context.Context, from *source, out io.Writer) (healthy bool, err error) {
 	for {
 		cluster := from.fetch(ctx)
+		if o.compare {
+			from.addComparison(ctx, cluster)
+		}
 		if o.watch && ctx.Err() != nil {
 			return healthy, nil
 		}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,11 +13,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"go.etcd.io/etcd/api/v3/version"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -67,17 +62,8 @@ func connect(ctx context.Context, t adminclient.Target, timeout time.Duration, s
 	if err != nil {
 		return nil, err
 	}
-	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		return t.Dialer.DialContext(ctx, "tcp", address)
-	}
 	for _, route := range client.Entry {
-		security := insecure.NewCredentials()
-		if route.Secure() {
-			security = credentials.NewTLS(t.TLS)
-		}
-		conn, err := grpc.NewClient("passthrough:///"+route.Host(), grpc.WithTransportCredentials(security),
-			grpc.WithContextDialer(dial), grpc.WithPerRPCCredentials(apiVersion{}),
-			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+		conn, err := route.Dial()
 		if err != nil {
 			c.close()
 			return nil, err
@@ -86,16 +72,6 @@ func connect(ctx context.Context, t adminclient.Target, timeout time.Duration, s
 	}
 	return c, nil
 }
-
-// apiVersion adds the metadata of etcd's Go client to every call. A member that cannot serve then responds with the
-// cause instead of ending the connection.
-type apiVersion struct{}
-
-func (apiVersion) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{rpctypes.MetadataClientAPIVersionKey: version.APIVersion}, nil
-}
-
-func (apiVersion) RequireTransportSecurity() bool { return false }
 
 // localMember asks the admin socket, which serves no keys, for its member's client URLs. With TLS flags it returns
 // only https URLs. If only variables ask for TLS, those come first, because no others get credentials.

@@ -16,7 +16,7 @@ import (
 type look struct {
 	cluster *statuspage.Cluster
 	keyed   advice.Advice // cluster.Advice, for a reader who may see keys
-	harm    float64 // the seconds of slow calls, with one more for each error; negative if it is the previous minute's
+	harm    float64       // the seconds of slow calls, with one more for each error; negative if it is the previous minute's
 }
 
 // findingLevel returns the level of the gravest finding. One delay that is only a warning makes no incident: the calls

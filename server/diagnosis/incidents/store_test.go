@@ -57,7 +57,8 @@ func fill(t testing.TB, d directory, m Minute, minutes int) {
 	var pending []byte
 	for i := range minutes {
 		m.At = m.At.Add(time.Minute)
-		if pending = append(pending, redated(t, encoded, m.Point)...); len(pending) > 16<<10 || i == minutes-1 {
+		pending = append(pending, redated(t, encoded, m.Point)...)
+		if len(pending) > 16<<10 || i == minutes-1 {
 			check(t, d.append(pending))
 			pending = nil
 		}

@@ -1,0 +1,222 @@
+package measure
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"sluice/bench/command/flags"
+	"sluice/bench/load/builtin"
+	"sluice/bench/load/recording"
+	"sluice/bench/report/chart"
+	"sluice/bench/report/saved"
+	"sluice/bench/report/term"
+	"sluice/internal/text"
+)
+
+const (
+	speedMin, speedMax = 0.01, 1e6
+	// A search doubles the speed from about firstOps requests a second, and then narrows it down to speedResolution.
+	firstOps        = 500
+	speedResolution = 1.1
+	trialDefault    = 5 * time.Second
+	// keptUpShare is the least part of the due requests and events that a passing trial has.
+	keptUpShare = 0.9
+)
+
+// replayOptions are those of --replay.
+type replayOptions struct {
+	file      string
+	recording *recording.Recording // nil without --replay
+	search    bool                 // --speed max
+	latency   time.Duration
+}
+
+// Replayed is what a run has made of a recording.
+type Replayed struct {
+	Speed   float64         // 0 without pauses
+	Traffic builtin.Traffic // per second
+	// Limit is the p99 in microseconds that a search has allowed, and Most the highest speed that met it, or 0.
+	Limit, Most float64 `json:",omitempty"`
+	Ceiling     string  `json:",omitempty"` // what ended the search, if no failed trial did
+}
+
+// registerSpeed adds the flags of a paced replay. The returned function validates them, after the shared flags.
+func (o *options) registerSpeed(f *flags.Set) (finish func() error) {
+	speed := f.String("speed", "1", "replay at this `multiple` of the recorded pace. With max, find the highest that "+
+		"meets --latency, in trials of --duration (default 5s)")
+	f.DurationVar(&o.replay.latency, "latency", 100*time.Millisecond, "the `p99` that --speed max allows")
+	return func() (err error) {
+		o.replay.search = *speed == "max"
+		switch {
+		case o.replay.file == "" && f.Given("speed"):
+			return errors.New("--speed requires --replay")
+		case f.Given("latency") && (!o.replay.search || o.replay.latency <= 0):
+			return errors.New("--latency must be positive, and requires --speed max")
+		case o.replay.file == "":
+			return nil
+		case f.Given("ops"):
+			return errors.New("--ops does not apply to a replay: use --duration")
+		case o.replay.search:
+			o.spec.Ops, o.spec.Duration = math.MaxInt, cmp.Or(o.spec.Duration, trialDefault)
+			return nil
+		}
+		o.spec.Speed, err = strconv.ParseFloat(*speed, 64)
+		if err != nil || !(o.spec.Speed >= speedMin && o.spec.Speed <= speedMax) {
+			return fmt.Errorf("--speed must be max, or a number between %g and %.0f", speedMin, speedMax)
+		}
+		onePass := time.Duration(float64(o.replay.recording.Length()) / o.spec.Speed)
+		o.spec.Ops, o.spec.Duration = math.MaxInt, cmp.Or(o.spec.Duration, max(onePass, time.Second))
+		return nil
+	}
+}
+
+// loadReplay reads the recording, and makes it the workload.
+func (o *options) loadReplay(f *flags.Set) error {
+	if name := firstGiven(f, []string{"workload", "size", "keys", "watchers", "rate"}); name != "" {
+		return fmt.Errorf("--%s does not apply to a replay, whose load follows from the recording", name)
+	}
+	if err := saved.CheckApart(o.replay.file, o.save, o.report); err != nil {
+		return err
+	}
+	r, err := recording.Read(o.replay.file)
+	if err != nil {
+		return err
+	}
+	w, err := builtin.Replay(r)
+	o.replay.recording, o.workloads = r, []builtin.Workload{w}
+	const quotaDefault, headroom = 2 << 30, 4
+	if room := headroom * (r.StoredBytes + 256*int64(r.StoredKeys)); !o.running() && room > quotaDefault {
+		o.extra = slices.Insert(o.extra, 0, fmt.Sprint("--quota-backend-bytes=", room))
+	}
+	return err
+}
+
+func (o *options) describeReplay() string {
+	pace := "without pauses"
+	if o.replay.search {
+		pace = fmt.Sprintf("at the highest speed with a p99 below %v", o.replay.latency)
+	} else if o.spec.Speed > 0 {
+		pace = fmt.Sprintf("at speed %g", o.spec.Speed)
+	}
+	return fmt.Sprintf("%s, %s %s", builtin.ReplayName, text.Printable(filepath.Base(o.replay.file)), pace)
+}
+
+// meets reports whether a trial has kept up with its speed, within the latency limit.
+func (o *options) meets(run Run) bool {
+	traffic, events := run.Replay.Traffic, o.replay.recording.Model().FanOut*run.Replay.Traffic.Writes
+	const eventsMin = 1000 // below which a part of the recording says nothing of the watchers
+	return run.Failed == 0 && run.P99 <= float64(o.replay.latency.Microseconds()) &&
+		(events < eventsMin || traffic.Events >= keptUpShare*math.Floor(o.replay.recording.Model().FanOut)*traffic.Writes)
+}
+
+// searchSpeed returns the fastest trial that has met the limit, or the one at the recorded pace if none has.
+func (t *target) searchSpeed(ctx context.Context, w builtin.Workload) (best Run, err error) {
+	log, ceiling := term.NewWriter(t.Stderr), ""
+	passed, failed := 0.0, math.Inf(1)
+	for speed := max(1, twoDigits(firstOps/builtin.OpsPerSecond(t.replay.recording))); ; {
+		t.spec.Speed = speed
+		run, err := t.run(ctx, w, 1)
+		if err != nil {
+			return best, fmt.Errorf("at speed %g: %w", speed, err)
+		}
+		meets := t.meets(run)
+		log.Linef("speed %g: %.0f ops/s, p99 %s, %d failed: %s", speed, run.Rate, span(run.P99), run.Failed,
+			map[bool]string{true: "passes", false: "fails"}[meets])
+		if meets || passed == 0 {
+			best = run
+		}
+		if meets {
+			passed = speed
+		} else {
+			failed = speed
+		}
+		switch {
+		case run.EndedEarly && meets:
+			ceiling = "more writes might have filled the database quota"
+		case passed == speedMax:
+			ceiling = "that is the highest speed"
+		case passed == 0:
+			speed = max(1, twoDigits(speed/4))
+		default:
+			speed = twoDigits(min(2*passed, math.Sqrt(passed*failed), speedMax))
+		}
+		if ceiling != "" || speed == passed || speed == failed || failed <= speedResolution*passed {
+			best.Replay.Limit, best.Replay.Most, best.Replay.Ceiling = float64(t.replay.latency.Microseconds()), passed, ceiling
+			return best, nil
+		}
+		if err := t.reclaim(ctx); err != nil {
+			return best, err
+		}
+	}
+}
+
+// reclaim compacts temporary members, so that a trial has the room of those before it.
+func (t *target) reclaim(ctx context.Context) error {
+	if t.started == nil {
+		return nil
+	}
+	return t.session.Compact(ctx)
+}
+
+func twoDigits(n float64) float64 {
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(n, 'g', 2, 64), 64) // it reads what it has written
+	return rounded
+}
+
+// growth returns the result of a search in a sentence, or "" if there was none. before may be nil.
+func (r *StageResults) growth(before *StageResults) string {
+	clause := func(run Run) string {
+		server := text.Printable(cmp.Or(run.Server, "this server"))
+		switch {
+		case run.Replay.Most == 0:
+			return "not at all on " + server + ", which misses the limit at the recorded pace"
+		case run.Replay.Ceiling != "":
+			return fmt.Sprintf("at least %s times on %s (%s)", chart.Number(run.Replay.Most), server, run.Replay.Ceiling)
+		}
+		return fmt.Sprintf("%s times on %s", strconv.FormatFloat(run.Replay.Most, 'f', -1, 64), server)
+	}
+	if r.Run.Replay == nil || r.Run.Replay.Limit == 0 {
+		return ""
+	}
+	clauses := []string{clause(r.Run)}
+	if before != nil && before.Run.Replay != nil && before.Run.Replay.Limit == r.Run.Replay.Limit &&
+		before.Recorded.Equal(r.Recorded) {
+		clauses = append(clauses, clause(before.Run))
+	}
+	return fmt.Sprintf("With a p99 below %s, this traffic can grow %s.", span(r.Run.Replay.Limit), strings.Join(clauses, ", and "))
+}
+
+// replayTable compares a run with its recording, as far as the metrics allow.
+func replayTable(r *recording.Recording, run Run) term.Table {
+	t := term.Table{Head: []string{"per second", "recorded", "replayed", "ratio"}, Keys: 1}
+	row := func(name string, recorded, replayed float64) {
+		if recorded > 0 {
+			t.Rows = append(t.Rows, []string{name, chart.Number(recorded), chart.Number(replayed), fmt.Sprintf("%.2f", replayed/recorded)})
+		}
+	}
+	row("writes", float64(len(r.Writes))/r.Seconds, run.Replay.Traffic.Writes)
+	row("KiB written", float64(r.WrittenBytes)/1024/r.Seconds, run.Replay.Traffic.Bytes/1024)
+	if r.Rates != nil {
+		row("watch events", r.Share*r.Rates.Events, run.Replay.Traffic.Events)
+	}
+	if r.Rates != nil && !r.Partial && run.CPU > 0 {
+		row("server CPU ms", 1000*r.Rates.CPU, run.CPU*run.Rate/1000)
+	}
+	return t
+}
+
+func (r *StageResults) printReplay(w *term.Writer, recorded *recording.Recording, before *StageResults) {
+	w.Linef("")
+	w.Table(replayTable(recorded, r.Run))
+	if sentence := r.growth(before); sentence != "" {
+		w.Linef("\n%s", sentence)
+	}
+}

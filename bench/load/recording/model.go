@@ -1,0 +1,113 @@
+package recording
+
+import (
+	"cmp"
+	"fmt"
+
+	"sluice/internal/text"
+)
+
+const (
+	// watchersMax and LeasesMax bound what a replay sets up.
+	watchersMax = 10_000
+	LeasesMax   = 1000
+	// These estimate the bytes of a response apart from keys and values, and those that each key adds.
+	headerBytes, keyBytes = 32, 20
+)
+
+// Model is what a replay sends beside the recorded writes. Its rates are per second, at the recorded pace.
+type Model struct {
+	Reads       float64
+	KeysPerRead float64
+	FailedTxns  float64 // transactions that made no revision
+	Grants      float64
+	Renewals    float64
+	Conditional bool    // a write is a transaction with a comparison
+	FanOut      float64 // the watchers that get a write, on average
+	Watchers    int
+	PrevKV      bool // they ask for the previous values
+}
+
+// Model derives from the metrics what a watch does not show.
+func (r Summary) Model() Model {
+	if r.Rates == nil || r.Seconds == 0 {
+		return Model{}
+	}
+	rates, writes := r.Rates, float64(r.Events)
+	revisions := float64(r.Revisions) / r.Seconds
+	m := Model{
+		Reads: r.Share * rates.Reads, Grants: r.Share * rates.Grants, Renewals: r.Share * rates.Renewals,
+		Conditional: rates.Txns > rates.PlainWrites, Watchers: int(min(r.Share*rates.Watchers+0.5, watchersMax)),
+		FailedTxns: r.Share * min(max(rates.Txns+rates.PlainWrites-revisions/max(r.Share, 1e-9), 0), rates.Txns),
+	}
+	sent := r.Share*rates.SentBytes - headerBytes*(revisions+m.Reads+m.FailedTxns+m.Grants+m.Renewals)
+	if writes > 0 {
+		events := r.Share * rates.Events
+		m.FanOut = min(events*r.Seconds/writes, watchersMax)
+		eventBytes := events * (float64(r.WrittenBytes)/writes + keyBytes)
+		m.PrevKV = m.Conditional && sent >= 1.5*eventBytes
+		sent -= eventBytes + events*headerBytes
+		if m.PrevKV {
+			sent -= eventBytes
+		}
+	}
+	if m.Reads > 0 && r.StoredKeys > 0 {
+		perKey := float64(r.StoredBytes)/float64(r.StoredKeys) + keyBytes
+		m.KeysPerRead = min(max(sent/m.Reads/perKey, 1), float64(r.StoredKeys))
+	}
+	return m
+}
+
+func number(n float64) string {
+	if n >= 100 {
+		return fmt.Sprintf("%.0f", n)
+	}
+	return fmt.Sprintf("%.2g", n)
+}
+
+// Describe says in sentences what was recorded, and what a replay adds or assumes.
+func (r Summary) Describe() []string { return append(r.recorded(), r.modelled()...) }
+
+func (r Summary) recorded() []string {
+	server := "a server"
+	if r.Rates != nil {
+		server = text.Printable(r.Rates.Server)
+	}
+	scope := map[bool]string{true: "one prefix of "}[r.Partial]
+	lines := []string{fmt.Sprintf("Recorded: %s of %s%s at %s, with %d keys of %s, and %d writes of %s in %d revisions.",
+		text.Duration(r.Length()), scope, server, r.Began.Format("2006-01-02 15:04 MST"), r.StoredKeys,
+		text.Bytes(r.StoredBytes), r.Events, text.Bytes(r.WrittenBytes), r.Revisions)}
+	if r.Short != "" {
+		lines = append(lines, "The recording is shorter than was asked for, because "+text.Printable(r.Short)+".")
+	}
+	if r.Renamed {
+		lines = append(lines, "The keys were renamed.")
+	}
+	return lines
+}
+
+func (r Summary) modelled() []string {
+	const always = "Values are random bytes. Users, TLS, old revisions and compactions are not replayed."
+	if r.Rates == nil {
+		return []string{"A replay has only the writes, because the metrics could not be read: " +
+			text.Printable(r.Unmetered) + ".", always}
+	}
+	m := r.Model()
+	lines := []string{
+		fmt.Sprintf("Modelled, because metrics show no keys of reads: %s linearizable reads a second, each of %s random "+
+			"keys, %s lease grants and %s renewals a second, and %d watchers, of which %s get each write.",
+			number(m.Reads), number(m.KeysPerRead), number(m.Grants), number(m.Renewals), m.Watchers, number(m.FanOut)),
+		fmt.Sprintf("Modelled, because a watch shows no comparisons: writes are %s, and %s transactions a second fail "+
+			"their comparison.", cmp.Or(map[bool]string{true: "conditional"}[m.Conditional], "unconditional"), number(m.FailedTxns)),
+		always,
+	}
+	if r.Partial {
+		lines = append(lines, fmt.Sprintf("Metrics cover all prefixes. This one is given %.0f %% of their rates, which is "+
+			"its share of the revisions.", 100*r.Share))
+	}
+	if r.Rates.Members < r.Rates.ClusterSize {
+		lines = append(lines, fmt.Sprintf("Only the reads and watchers of %d of %d members are counted. To count all, "+
+			"give every member's endpoint when you record.", r.Rates.Members, r.Rates.ClusterSize))
+	}
+	return lines
+}

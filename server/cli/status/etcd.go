@@ -1,0 +1,129 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/encoding/prototext"
+
+	"sluice/internal/condition"
+	"sluice/internal/text"
+	"sluice/server/admin"
+	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/statuspage"
+)
+
+const etcdLimits = "These members serve only etcd's API. It shows no load, latency, disks, backups, settings or " +
+	"past incidents, and does not say whether the members reach each other."
+
+// askEtcd describes a cluster of which no endpoint has Sluice's status. If another member has it, that is returned.
+func (s *source) askEtcd(ctx context.Context, endpoints []string) (r response) {
+	t := s.target
+	t.Endpoints = endpoints
+	all, err := newSurvey(ctx, t, s.timeout)
+	if err != nil {
+		return response{endpoint: endpoints[0], err: err}
+	}
+	defer all.close()
+	t.Endpoints = nil
+	for _, m := range all.members {
+		if m.err == nil {
+			t.Endpoints = append(t.Endpoints, m.url)
+		}
+	}
+	if len(t.Endpoints) == 0 {
+		return response{endpoint: endpoints[0], err: all.members[0].err}
+	}
+	if all.token != "" { // the user has not named these URLs, so they do not get the password
+		t.Token = all.token
+	}
+	t.User, t.Password = "", ""
+	members, err := newSource(t, s.timeout)
+	if err != nil {
+		return response{endpoint: endpoints[0], err: err}
+	}
+	defer members.close()
+	for _, r := range members.askAll(ctx) {
+		if r.err == nil {
+			return r
+		}
+	}
+	c := all.describe()
+	return response{endpoint: endpoints[0], report: &admin.Cluster{Report: statuspage.Report{Cluster: c}}, cluster: c.ID, self: c.Self}
+}
+
+// describe assesses the cluster. At least one member must have responded.
+func (s *survey) describe() *statuspage.Cluster {
+	c := &statuspage.Cluster{At: time.Now(), ID: text.Hex(s.header.GetClusterId()), Health: new(statuspage.Health)}
+	var own []condition.Condition
+	for _, m := range s.members {
+		shown, found := m.describe()
+		c.Members, own = append(c.Members, shown), append(own, condition.About(shown.ID, m.Name, found...)...)
+		leader := m.status.GetLeader()
+		if m.err == nil && (c.Self == "" || leader != 0 && (c.Leader == "" || m.ID == s.header.GetMemberId())) {
+			c.Self, c.Term = shown.ID, m.status.RaftTerm
+			if leader != 0 {
+				c.Leader = text.Hex(leader)
+			}
+		}
+		if !m.IsLearner {
+			c.Health.Voters++
+		}
+		if !m.IsLearner && m.err == nil {
+			c.Health.Live++
+		}
+	}
+	c.Health.FailuresTolerated = c.Health.Live - (c.Health.Voters/2 + 1)
+	assessed, _ := c.Assess()
+	for _, f := range assessed {
+		f.Commands = slices.DeleteFunc(f.Commands, func(command string) bool { return strings.HasPrefix(command, "sluice ") })
+		own = append(own, condition.Condition(f))
+	}
+	condition.Sort(own)
+	c.Findings = findings.From(own)
+	c.Notices = []findings.Finding{{Level: condition.Info, Kind: condition.Notice, Text: etcdLimits}}
+	if len(own) == 0 {
+		c.Summary = "Every member responds and knows a leader, and no alarm is raised."
+	}
+	return c
+}
+
+func (m *surveyed) describe() (statuspage.Member, []condition.Condition) {
+	shown := statuspage.Member{
+		ID: text.Hex(m.ID), Name: m.Name, Learner: m.IsLearner, Reach: statuspage.Foreign,
+		Health: &statuspage.MemberHealth{Role: "voter", State: "unreachable"},
+	}
+	if m.IsLearner {
+		shown.Health.Role = "learner"
+	}
+	if m.err != nil {
+		const doubt = " It is down, or its client URL cannot be reached from here; --endpoint can give another."
+		f := condition.Unreachable.Bad("{member} does not respond: %v.", m.err)
+		if !errors.Is(m.err, errNeedsRoot) && len(m.ClientURLs) > 0 {
+			f.Text += doubt
+		}
+		return shown, []condition.Condition{f}
+	}
+	s := m.status
+	shown.Reach, shown.Health.State, shown.Version, shown.ClientURL = statuspage.Live, "healthy", s.Version, m.url
+	shown.Figures = &statuspage.Figures{
+		At: time.Now(), Version: s.Version, Raft: statuspage.Raft{Applied: s.RaftAppliedIndex},
+		Store: statuspage.Store{Revision: s.Header.Revision, Size: s.DbSize, InUse: s.DbSizeInUse, Quota: max(s.DbSizeQuota, 0)},
+	}
+	for _, line := range s.Errors { // listing the alarms would write to the cluster's log
+		var alarm pb.AlarmMember
+		if prototext.Unmarshal([]byte(line), &alarm) == nil {
+			shown.Figures.AlarmMembers = append(shown.Figures.AlarmMembers,
+				findings.Alarm{Type: alarm.Alarm.String(), Member: text.Hex(alarm.MemberID)})
+		}
+	}
+	if s.Leader != 0 {
+		return shown, nil
+	}
+	shown.Health.State = "unknown"
+	return shown, []condition.Condition{condition.Endpoint.Bad("{member} knows no leader.").See("there-is-no-leader")}
+}

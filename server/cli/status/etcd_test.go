@@ -1,0 +1,151 @@
+package status
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/need"
+	"sluice/tests/testkit/wait"
+)
+
+func startEtcd(t *testing.T, flags ...string) *process.Cluster {
+	t.Helper()
+	longtest.Only(t)
+	t.Parallel()
+	etcd := need.Oracle(t).Etcd
+	c := newCluster(t, []string{etcd, etcd, etcd}, flags...)
+	must(t, c.Start(t.Context()))
+	return c
+}
+
+func TestClusterOfEtcdIsReadWithoutAWrite(t *testing.T) {
+	c := startEtcd(t, "--quota-backend-bytes=1000000")
+	first, all := c.Members[0], []string{"status", "--endpoint", strings.Join(c.Endpoints(), ",")}
+	await(t, all, 0, `Live voters: 3 of 3`, `m3 +\w+ +\w+ +healthy +3\.7\.4 +\d+ +-?\n`, `shows no load`, `\nOK: `)
+	before, err := first.Status(t.Context())
+	must(t, err)
+	await(t, append(all, "--compare"), 0, `history agree at revision 1\. The hash is \d+ on m1, m2 and m3\.`)
+	after, err := first.Status(t.Context())
+	must(t, err)
+	if after.RaftTerm == before.RaftTerm && after.RaftIndex > before.RaftIndex+1 { // the cluster's version may be set late
+		t.Errorf("the log grew from %d to %d entries", before.RaftIndex, after.RaftIndex)
+	}
+
+	fill(t, first, 1<<40)
+	if out := await(t, all, 1, `NOSPACE is raised for m\d`, `etcdctl compact`); strings.Contains(out, "sluice usage") {
+		t.Errorf("etcd cannot serve a printed command:\n%s", out)
+	}
+	c.Members[2].Kill()
+	await(t, statusOf(first), 1, `m3 does not respond: `+c.Members[2].Client, `One more failure`)
+	await(t, append(statusOf(first), "--compare"), 1, `m3 was not compared`, `on m1 and m2\.`)
+	c.Members[1].Kill()
+	await(t, all, 1, `There is no leader`, `1 of 3, are not a quorum`)
+}
+
+func TestStatusOfEtcdNeedsRootAndNoGateway(t *testing.T) {
+	c := startEtcd(t, "--bcrypt-cost=4", "--enable-grpc-gateway=false")
+	first := c.Members[0]
+	for _, args := range []string{"user add root:secret", "user add alice:secret", "auth enable"} {
+		_, err := testkit.Etcdctl(t.Context(), first, strings.Fields(args)...)
+		must(t, err)
+	}
+	all := []string{"status", "--compare", "--endpoint", strings.Join(c.Endpoints(), ",")}
+	await(t, append(all, "--user", "root:secret"), 0, `on m1, m2 and m3\.`)
+	await(t, append(all, "--user", "root:wrong"), 1, `authentication failed`)
+	await(t, append(all, "--user", "alice:secret"), 1, `needs a user with the root role`)
+	await(t, all, 1, `needs a user with the root role`)
+}
+
+func TestAdvertisedURLOfAnotherMemberIsNotTakenForIt(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	etcd := need.Oracle(t).Etcd
+	c := newCluster(t, []string{etcd, etcd, etcd})
+	first, third := c.Members[0], c.Members[2]
+	third.Extra = append(third.Extra, "--advertise-client-urls="+first.Client)
+	must(t, c.Start(t.Context()))
+	await(t, append(statusOf(first), "--compare"), 1, `m3 was not compared.*another server responds there`)
+	await(t, []string{"status", "--compare", "--endpoint", first.Client + "," + third.Client}, 0, `on m1, m2 and m3\.`)
+}
+
+// startLearner adds a learner that runs program.
+func startLearner(t *testing.T, c *process.Cluster, program string) *process.Daemon {
+	t.Helper()
+	client, d := testkit.Connect(t, c.Members[0]), testkit.Member(t, program)
+	d.Name = "learner"
+	wait.Until(t, func(ctx context.Context) error {
+		_, err := client.MemberAddAsLearner(ctx, []string{d.Peer})
+		return err
+	})
+	peers := d.Name + "=" + d.Peer
+	for _, m := range c.Members {
+		peers += "," + m.Name + "=" + m.Peer
+	}
+	d.Extra = append(d.Extra, "--initial-cluster-state=existing", "--initial-cluster="+peers)
+	t.Cleanup(d.Kill)
+	must(t, d.Spawn())
+	return d
+}
+
+// changeValue alters a stored value behind the back of a member.
+func changeValue(t *testing.T, d *process.Daemon) {
+	t.Helper()
+	must(t, d.Stop())
+	path := filepath.Join(d.Dir, "member", "snap", "db")
+	db, err := os.ReadFile(path)
+	must(t, err)
+	must(t, os.WriteFile(path, bytes.ReplaceAll(db, []byte("the original"), []byte("the imposter")), 0o600))
+	must(t, d.Spawn())
+}
+
+func TestComparisonFindsAChangedValueOnAVoterAndOnALearner(t *testing.T) {
+	c := startEtcd(t)
+	first := c.Members[0]
+	_, err := testkit.Connect(t, first).Put(t.Context(), "k", "the original")
+	must(t, err)
+	learner, compare := startLearner(t, c, need.Oracle(t).Etcd), append(statusOf(first), "--compare")
+	await(t, compare, 0, `history agree`, `values agree at revision 2\. The hash is \d+ on learner and m1\.`)
+	changeValue(t, learner)
+	await(t, compare, 1, `history agree`, `PROBLEM: The members' keys and values differ at revision 2`)
+	changeValue(t, c.Members[1])
+	await(t, compare, 1, `keys and history differ at revision 2`, `\d+ on m1 and m3`, `\d+ on m2`)
+}
+
+func TestComparisonUnderWritesAndCompactionsFindsNoDifference(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := newCluster(t, []string{testkit.Sluice(t), need.Oracle(t).Etcd, testkit.Sluice(t)})
+	must(t, c.Start(t.Context()))
+	startLearner(t, c, testkit.Sluice(t))
+	client := testkit.Connect(t, c.Members[0])
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			put, err := client.Put(ctx, fmt.Sprint("k", i%50), fmt.Sprint(i))
+			if err == nil && i%200 == 0 {
+				_, _ = client.Compact(ctx, put.Header.Revision, clientv3.WithCompactPhysical()) // it is only a disturbance
+			}
+		}
+	}()
+	for agreed, deadline := 0, time.Now().Add(wait.Limit); agreed < 10; {
+		_, out := runStatus(t, "status", "--compare", "--data-dir", c.Members[0].Dir)
+		if strings.Contains(out, "differ at revision") || time.Now().After(deadline) {
+			t.Fatal(out)
+		}
+		if strings.Contains(out, "history agree") && strings.Contains(out, "values agree") {
+			agreed++
+		}
+	}
+}
