@@ -16,7 +16,7 @@
 //   - compare: compare/workloads.
 //   - compare faults, fleet, idle, latency, lifecycle, shapes, stalls, store and tracing: compare/NAME.
 //   - compare store --life: compare/store/life.
-//   - compare controlplane and compare lists: compare/controlplane.
+//   - compare controlplane, compare lists and compare replay: compare/controlplane.
 //   - diagnoses and mailboxes: the package of that name.
 //
 // # Other packages

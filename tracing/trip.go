@@ -88,6 +88,9 @@ func (t *Trip) Received(at int64) {
 	}
 }
 
+// Rearrive times a request from now, after a delay that was intended.
+func (t *Trip) Rearrive() { t.noticed, t.Arrived = 0, Clock() }
+
 // failed reports whether a request ended with a server error. A wait that reaches the client's deadline is none.
 func (t *Trip) failed() bool {
 	return serverFault(t.Code) && (!t.Waits || codes.Code(t.Code) != codes.DeadlineExceeded)

@@ -36,6 +36,7 @@ var commands = []host.Command{
 	{Name: "compare latency", Summary: "measure put latency at fixed rates", Run: latency.Run},
 	{Name: "compare lifecycle", Summary: "found a cluster, and restart and replace a member", Run: lifecycle.Run},
 	{Name: "compare lists", Summary: "measure consistent lists through kube-apiserver", Run: controlplane.Lists},
+	{Name: "compare replay", Summary: "check record and replay against Kubernetes", Run: controlplane.Replay},
 	{Name: "compare shapes", Summary: "look for unusual loads that cost more than on etcd", Run: shapes.Run},
 	{Name: "compare stalls", Summary: "measure latency on volumes that stall", Run: stalls.Run},
 	{Name: "compare store", Summary: "restart and compact a store of millions of keys", Run: store.Run},

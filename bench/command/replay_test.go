@@ -151,6 +151,34 @@ func TestSearchFindsTheSpeedThatASlowDiskAllows(t *testing.T) {
 	wantAll(t, out, "this traffic can grow not at all on sluice-", " times on etcd 3.7.4")
 }
 
+func TestSilentMemberEndsTheRecording(t *testing.T) {
+	t.Parallel()
+	d := startMember(t, need.Sluice(t))
+	p, file := startRecording(t, d, "--command-timeout", "3s")
+	sendTraffic(t, d, connect(t, d), p)
+	must(t, d.Signal(syscall.SIGSTOP))
+	wantAll(t, p.finish(0), "because the member stopped responding")
+	_, err := recording.Read(file)
+	must(t, err)
+}
+
+func TestRepeatedDeletionsFitARequestAndTheQuota(t *testing.T) {
+	t.Parallel()
+	d := startMember(t, need.Sluice(t), "--quota-backend-bytes=32MiB")
+	c := connect(t, d)
+	for i := range 80 {
+		_, err := c.Put(t.Context(), fmt.Sprint("/big/", i), strings.Repeat("v", 30_000))
+		must(t, err)
+	}
+	p, file := startRecording(t, d, "--duration", "2s")
+	_, err := c.Delete(t.Context(), "/big/", clientv3.WithPrefix())
+	must(t, err)
+	wantAll(t, p.finish(0), "80 writes")
+	wantRates(t, start(t, nil, "bench", "--replay", file, "--speed", "100", "--duration", "2s", "--endpoints", d.Client).finish(0), "replay")
+	_, err = c.Put(t.Context(), "k", "v")
+	must(t, err)
+}
+
 func TestUserRecordsItsPrefixUntilTheMemberDies(t *testing.T) {
 	t.Parallel()
 	d, info, root := secured(t)

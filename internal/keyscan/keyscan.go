@@ -44,7 +44,7 @@ func (s Scan) Run(ctx context.Context, visit func(*mvccpb.KeyValue) error) error
 	if len(from) == 0 {
 		from = []byte{0}
 	}
-	for last := End(s.Prefix); ; {
+	for last, widen := End(s.Prefix), 1; ; {
 		depth = max(min(depth, len(from)), len(s.Prefix))
 		end, began := End(from[:depth]), time.Now()
 		page, err := s.page(ctx, from, end, limit)
@@ -65,11 +65,12 @@ func (s Scan) Run(ctx context.Context, visit func(*mvccpb.KeyValue) error) error
 		switch {
 		case page.More && n > 0:
 			from, depth = append(slices.Clone(page.Kvs[n-1].Key), 0), sharedBytes(page.Kvs[0].Key, page.Kvs[n-1].Key)
+			widen = 1
 			limit = min(max(limit*pageBytes/int64(proto.Size(page)), 1), 2*limit, pageKeysMax)
 		case bytes.Equal(end, last):
 			return nil
 		case int64(n) < limit/4+1:
-			from, depth = end, depth-1
+			from, depth, widen = end, depth-widen, min(2*widen, depth)
 		default:
 			from = end
 		}

@@ -80,13 +80,7 @@ func (s *Server) userOf(conn *clientconn.Conn) string {
 }
 
 // reads reports whether the request is a range or a read-only transaction.
-func (c *call) reads() bool {
-	if c.kind == callTxn {
-		only, _ := readOnly(&c.txn)
-		return only
-	}
-	return c.kind == callRange
-}
+func (c *call) reads() bool { return c.kind == callRange || c.kind == callTxn && onlyRanges(&c.txn) }
 
 // key returns the key under whose prefix a request is counted, or nil.
 func (c *call) key() []byte {

@@ -168,19 +168,22 @@ func (s *Server) hotUnary(
 		}
 		m.meters.Started.Add(1)
 		m.meters.Received.Add(1)
-		if err := s.throttle(ctx, c); err != nil {
+		limited, err := s.throttle(ctx, c)
+		if err != nil {
 			m.meters.Handled(status.Code(err))
 			return nil, err
 		}
 		start := s.cfg.Now()
 		if s.cfg.Tracer != nil {
 			c.told, c.trip.Asker = &c.trip, c
-			if held := calltrace.Begin(ctx, s.cfg.Tracer, m.name, c.told); held > 0 {
+			if held := calltrace.Begin(ctx, s.cfg.Tracer, m.name, c.told); limited {
+				c.told.Rearrive()
+			} else if held > 0 {
 				start = start.Add(-held)
 			}
 			c.proposal.Trip = c.told
 		}
-		_, err := s.admit(ctx, m, unaryRequest, c)
+		_, err = s.admit(ctx, m, unaryRequest, c)
 		var r *response.Message
 		if err == nil {
 			r, err = serve(ctx, c)

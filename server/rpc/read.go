@@ -225,7 +225,8 @@ func (s *Server) serveRangeStream(ss grpc.ServerStream) error {
 	if err := ss.RecvMsg(c); err != nil {
 		return err
 	}
-	if err := s.throttle(ss.Context(), c); err != nil {
+	limited, err := s.throttle(ss.Context(), c)
+	if err != nil {
 		return err
 	}
 	defer func(start time.Time) { s.countCall(ss.Context(), c, counted.sent, s.cfg.Now().Sub(start)) }(s.cfg.Now())
@@ -234,7 +235,10 @@ func (s *Server) serveRangeStream(ss grpc.ServerStream) error {
 	}
 	c.told = &c.trip
 	counted.traced.Request(c.told, c, tracing.Clock())
-	err := s.status(s.streamRange(ss, c))
+	if limited {
+		c.told.Rearrive()
+	}
+	err = s.status(s.streamRange(ss, c))
 	calltrace.End(ss.Context(), s.cfg.Tracer, c.told, err, c.bytes+int(c.told.Bytes))
 	return err
 }

@@ -22,6 +22,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/bench/process"
+	"sluice/internal/calls"
+	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -203,6 +205,9 @@ func TestRuleDelaysEveryKindOfReadOfItsUserOrPrefix(t *testing.T) {
 		func(ctx context.Context) error { return errOf(app.Get(ctx, "b/", clientv3.WithPrefix())) },
 		func(ctx context.Context) error { return errOf(app.Txn(ctx).Then(clientv3.OpGet("b/k")).Commit()) },
 		func(ctx context.Context) error {
+			return errOf(app.Txn(ctx).Then(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpGet("b/k")}, nil)).Commit())
+		},
+		func(ctx context.Context) error {
 			stream, err := app.GetStream(ctx, "b/k")
 			if err != nil {
 				return err
@@ -235,7 +240,27 @@ func TestRuleDelaysEveryKindOfReadOfItsUserOrPrefix(t *testing.T) {
 		}
 		check(t, errOf(runSluice(t, "tune", "--data-dir", d.Dir, "--remove-rule", subject)))
 	}
+	wantDelayedReadsAreNotSlow(t, d, reads)
 	wantDelayedReadPassesAtAStop(t, d, app)
+}
+
+// wantDelayedReadsAreNotSlow sends each read alone, so that its connection is quiet while it waits for two seconds.
+func wantDelayedReadsAreNotSlow(t *testing.T, d *process.Daemon, reads []func(context.Context) error) {
+	t.Helper()
+	check(t, errOf(runSluice(t, "tune", "--data-dir", d.Dir, "--set-rule", "user=app:read-bytes-per-second=32KiB")))
+	for i, read := range reads {
+		began := time.Now()
+		check(t, read(bounded(t)))
+		if waited := time.Since(began); waited < time.Second {
+			t.Errorf("read %d waited for only %v", i, waited)
+		}
+	}
+	out, _ := runSluice(t, "status", "--data-dir", d.Dir, "-o", "json") // a busy machine can cause a finding
+	var c statuspage.Cluster
+	check(t, json.Unmarshal([]byte(out), &c))
+	if longest := c.Calls.Record.Total(calls.Slow).Longest(); longest > 1.8 {
+		t.Errorf("a call counts as slow, with %.1f s: %s", longest, c.Calls.Text)
+	}
 }
 
 func wantDelayedReadPassesAtAStop(t *testing.T, d *process.Daemon, app *clientv3.Client) {

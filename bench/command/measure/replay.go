@@ -119,17 +119,15 @@ func (o *options) meets(run Run) bool {
 
 // searchSpeed returns the fastest trial that has met the limit, or the one at the recorded pace if none has.
 func (t *target) searchSpeed(ctx context.Context, w builtin.Workload) (best Run, err error) {
-	log, ceiling := term.NewWriter(t.Stderr), ""
-	passed, failed := 0.0, math.Inf(1)
+	passed, failed, ceiling := 0.0, math.Inf(1), ""
 	for speed := max(1, twoDigits(firstOps/builtin.OpsPerSecond(t.replay.recording))); ; {
-		t.spec.Speed = speed
-		run, err := t.run(ctx, w, 1)
+		run, meets, err := t.try(ctx, w, speed)
+		if err == nil && !meets { // one slow sync should not decide
+			run, meets, err = t.try(ctx, w, speed)
+		}
 		if err != nil {
 			return best, fmt.Errorf("at speed %g: %w", speed, err)
 		}
-		meets := t.meets(run)
-		log.Linef("speed %g: %.0f ops/s, p99 %s, %d failed: %s", speed, run.Rate, span(run.P99), run.Failed,
-			map[bool]string{true: "passes", false: "fails"}[meets])
 		if meets || passed == 0 {
 			best = run
 		}
@@ -152,18 +150,26 @@ func (t *target) searchSpeed(ctx context.Context, w builtin.Workload) (best Run,
 			best.Replay.Limit, best.Replay.Most, best.Replay.Ceiling = float64(t.replay.latency.Microseconds()), passed, ceiling
 			return best, nil
 		}
-		if err := t.reclaim(ctx); err != nil {
-			return best, err
-		}
 	}
 }
 
-// reclaim compacts temporary members, so that a trial has the room of those before it.
-func (t *target) reclaim(ctx context.Context) error {
-	if t.started == nil {
-		return nil
+// try runs one trial. It first compacts temporary members, so that the trial has the room of those before it.
+func (t *target) try(ctx context.Context, w builtin.Workload, speed float64) (run Run, meets bool, err error) {
+	if t.started != nil {
+		err = t.session.Compact(ctx)
 	}
-	return t.session.Compact(ctx)
+	if err != nil {
+		return run, false, err
+	}
+	t.spec.Speed = speed
+	run, err = t.run(ctx, w, 1)
+	if err != nil {
+		return run, false, err
+	}
+	meets = t.meets(run)
+	term.NewWriter(t.Stderr).Linef("speed %g: %.0f ops/s, p99 %s, %d failed: %s", speed, run.Rate, span(run.P99), run.Failed,
+		map[bool]string{true: "passes", false: "fails"}[meets])
+	return run, meets, nil
 }
 
 func twoDigits(n float64) float64 {

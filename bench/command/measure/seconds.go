@@ -49,8 +49,11 @@ func (t *target) fit(ctx context.Context, w builtin.Workload) (builtin.Spec, err
 			spec.Ops = max(spec.Clients, int(room/each))
 		}
 	}
-	return spec, t.remote.CheckRoom(ctx, t.session.Cluster, growth(spec.Clients),
-		"Reduce --keys or --size, or compact the cluster")
+	remedy := "Reduce --keys or --size, or compact the cluster"
+	if t.replay.recording != nil {
+		remedy = "Replay on temporary members, or compact the cluster"
+	}
+	return spec, t.remote.CheckRoom(ctx, t.session.Cluster, growth(spec.Clients), remedy)
 }
 
 // secondLine describes one second of a run.

@@ -7,12 +7,16 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
 	"sluice/bench/command/remote"
+	"sluice/bench/load/builtin"
 	"sluice/bench/load/recording"
 	"sluice/bench/process"
 	"sluice/bench/report/term"
@@ -21,7 +25,7 @@ import (
 const usage = `Usage: %[1]s record --endpoints URLS --out FILE [flags]
 
 Records the traffic of a running etcd or Sluice cluster, for %[1]s --replay. It only reads: the keys and their sizes, ` +
-	`the writes from a watch, and the rates of reads, watchers and renewals from /metrics. Give every member's ` +
+	`the writes from a watch, and the rates of reads, watchers and renewals from /metrics. Give every voter's ` +
 	`endpoint, because each counts only its own clients. The file holds no values. Ctrl-C ends the recording early.`
 
 type options struct {
@@ -67,6 +71,9 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 		return err
 	}
 	summary, err := o.record(ctx, h, file)
+	if err == nil && builtin.OpsPerSecond(&recording.Recording{Summary: summary}) == 0 {
+		err = errors.New("no request was seen, so there is nothing to replay: record for longer")
+	}
 	err = errors.Join(err, file.Close())
 	if err != nil {
 		return errors.Join(err, os.Remove(o.out))
@@ -99,7 +106,7 @@ func (o *options) record(ctx context.Context, h host.Host, file *os.File) (recor
 	defer cancel()
 	list, err := client.MemberList(call)
 	if err == nil { // it may need a permission
-		source.ClusterSize = len(list.Members)
+		source.ClusterSize = len(slices.DeleteFunc(list.Members, (*pb.Member).GetIsLearner))
 	}
 	return recording.Record(ctx, source, file)
 }

@@ -145,6 +145,8 @@ func (o *Options) identify(
 			return nil, o.Withheld(endpoint)
 		case errors.Is(err, rpctypes.ErrUserEmpty):
 			return nil, fmt.Errorf("%s requires authentication: give --user or a client certificate", endpoint)
+		case errors.Is(err, rpctypes.ErrPermissionDenied) && o.Prefix == "":
+			return nil, fmt.Errorf("permission denied: the user needs %s access to all keys, or a --prefix", access)
 		case errors.Is(err, rpctypes.ErrPermissionDenied):
 			return nil, fmt.Errorf("permission denied: the user needs %s access to the prefix %q; "+
 				"--prefix chooses another", access, o.Prefix)

@@ -47,7 +47,7 @@ type replay struct {
 func Replay(r *recording.Recording) (Workload, error) {
 	model := r.Model()
 	requests := OpsPerSecond(r) * r.Seconds
-	if requests < 1 {
+	if requests < 0.5 {
 		return Workload{}, errors.New("the recording has no requests to replay")
 	}
 	return Workload{
@@ -57,6 +57,24 @@ func Replay(r *recording.Recording) (Workload, error) {
 			return (&replay{Job: j, r: r, model: model, values: string(noise(r.ValueMax))}).prepare(ctx)
 		},
 	}, nil
+}
+
+// burstBytes returns how far any stretch of a replay's requests can write more than their mean suggests.
+func burstBytes(r *recording.Recording) float64 {
+	rate := OpsPerSecond(r)
+	mean := float64(r.WrittenBytes+keyOverhead*int64(len(r.Writes))) / (rate * r.Seconds)
+	modelled := rate - float64(r.Revisions)/r.Seconds
+	var written, revisions, least, most float64
+	for _, w := range r.Writes {
+		if !w.Joined {
+			revisions++
+		}
+		expected := mean * (revisions + modelled*w.At.Seconds())
+		least = min(least, written-expected)
+		written += float64(len(r.Keys[w.Key].Name) + int(w.Size) + keyOverhead)
+		most = max(most, written-expected)
+	}
+	return most - least
 }
 
 // OpsPerSecond returns the rate of a replay's requests at the recorded pace.
@@ -98,6 +116,9 @@ func (p *replay) prepare(ctx context.Context) error {
 		return Traffic{float64(p.writes.Load()), float64(p.bytes.Load()), float64(p.events.Load())}
 	}
 	if p.spec.Speed > 0 {
+		if part := p.spec.Speed * p.spec.Duration.Seconds(); part < 0.99*p.r.Seconds {
+			schedule.skipToBusiest(time.Duration(part * float64(time.Second)))
+		}
 		p.paced = func() { p.sendPaced(schedule) }
 		return nil
 	}

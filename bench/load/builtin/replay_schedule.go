@@ -39,14 +39,28 @@ type replaySchedule struct {
 	left  int       // requests
 
 	sent        [replayKinds]int
-	pass, write int // of the next write
+	pass, write int           // of the next write
+	skipped     time.Duration // of the first pass
+}
+
+// skipToBusiest makes a run that covers only a part of the recording begin at the part with the most writes.
+func (s *replaySchedule) skipToBusiest(part time.Duration) {
+	writes, most := s.r.Writes, 0
+	for from, to := 0, 0; from < len(writes); from++ {
+		for to < len(writes) && writes[to].At <= writes[from].At+part {
+			to++
+		}
+		if to-from > most {
+			most, s.write, s.skipped = to-from, from, writes[from].At
+		}
+	}
 }
 
 // first returns the kind of the next request, and its time in the recording.
 func (s *replaySchedule) first() (kind replayKind, seconds float64) {
 	seconds = math.Inf(1)
 	if len(s.r.Writes) > 0 {
-		seconds = float64(s.pass)*s.r.Seconds + s.r.Writes[s.write].At.Seconds()
+		seconds = float64(s.pass)*s.r.Seconds + (s.r.Writes[s.write].At - s.skipped).Seconds()
 	}
 	for k, rate := range s.rates {
 		if at := (float64(s.sent[k]) + 0.5) / rate; rate > 0 && at < seconds {
@@ -72,13 +86,11 @@ func (s *replaySchedule) Take() (next replayed) {
 	s.left--
 	for bytes := 0; next.kind == replayWrite; {
 		w := s.r.Writes[s.write]
-		bytes += int(w.Size)
+		bytes += len(s.r.Keys[w.Key].Name) + int(w.Size)
 		if next.writes != nil && (!w.Joined || len(next.writes) == fillOpsMax || bytes > fillBytesMax) {
 			break
 		}
-		if w.Deleted && !s.exists[w.Key] { // an earlier pass has deleted it, so a put keeps the rate of writes
-			w.Deleted, w.Size = false, s.r.Keys[w.Key].Size
-		}
+		w.Deleted = w.Deleted && s.exists[w.Key] // if an earlier pass has deleted it, an empty put keeps the rate of writes
 		s.exists[w.Key], next.writes = !w.Deleted, append(next.writes, w)
 		s.write++
 		if s.write == len(s.r.Writes) {

@@ -71,6 +71,9 @@ func (s *Session) Growth(w Workload, spec Spec) float64 {
 		writes += float64(spec.Keys)
 	}
 	growth := 2 * writes * float64(cmp.Or(w.valueBytes, spec.Size)+keyOverhead)
+	if w.recorded != nil {
+		growth += 2 * burstBytes(w.recorded)
+	}
 	if r := w.recorded; r != nil && s.exists == nil {
 		growth += 2 * float64(r.StoredBytes+keyOverhead*int64(r.StoredKeys))
 	}

@@ -80,6 +80,7 @@ func (t *Totals) count(c *Change) {
 // Rates are what the members' metrics have counted, per second and without the recorder's own watch.
 type Rates struct {
 	Server      string  `json:"server"`
+	Seconds     float64 `json:"seconds"`                // that they cover
 	Members     int     `json:"members"`                // whose metrics were read
 	ClusterSize int     `json:"cluster_size,omitempty"` // 0 if the user may not list the members
 	Reads       float64 `json:"reads"`
@@ -89,7 +90,7 @@ type Rates struct {
 	Renewals    float64 `json:"renewals"`
 	Events      float64 `json:"events"` // delivered to watchers
 	SentBytes   float64 `json:"sent_bytes"`
-	Watchers    float64 `json:"watchers"` // at the end
+	Watchers    float64 `json:"watchers"` // at the start or at the end
 	CPU         float64 `json:"cpu_s"`
 }
 

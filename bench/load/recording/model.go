@@ -105,9 +105,13 @@ func (r Summary) modelled() []string {
 		lines = append(lines, fmt.Sprintf("Metrics cover all prefixes. This one is given %.0f %% of their rates, which is "+
 			"its share of the revisions.", 100*r.Share))
 	}
+	if r.Rates.Seconds > 0 && r.Rates.Seconds < r.Seconds-2*sampleEvery.Seconds() {
+		lines = append(lines, fmt.Sprintf("The metrics cover only the first %.0f s, because a member then restarted or "+
+			"could not be read.", r.Rates.Seconds))
+	}
 	if r.Rates.Members < r.Rates.ClusterSize {
-		lines = append(lines, fmt.Sprintf("Only the reads and watchers of %d of %d members are counted. To count all, "+
-			"give every member's endpoint when you record.", r.Rates.Members, r.Rates.ClusterSize))
+		lines = append(lines, fmt.Sprintf("Only the reads and watchers of %d of %d voters are counted. To count all, "+
+			"give every voter's endpoint when you record.", r.Rates.Members, r.Rates.ClusterSize))
 	}
 	return lines
 }

@@ -67,7 +67,7 @@ func (s sample) ratesSince(first sample) *Rates {
 		return rate(fmt.Sprintf("grpc_server_started_total{grpc_method=%q", method), 0)
 	}
 	r := &Rates{
-		Members: len(s.members), Reads: calls("Range") + calls("RangeStream"), Txns: calls("Txn"),
+		Seconds: seconds, Members: len(s.members), Reads: calls("Range") + calls("RangeStream"), Txns: calls("Txn"),
 		PlainWrites: calls("Put") + calls("DeleteRange"), Grants: calls("LeaseGrant"),
 		Renewals:  rate(`grpc_server_msg_sent_total{grpc_method="LeaseKeepAlive"`, 0),
 		Events:    rate("etcd_debugging_mvcc_events_total", s.ownEvents-first.ownEvents),
@@ -75,10 +75,15 @@ func (s sample) ratesSince(first sample) *Rates {
 		CPU:       rate("process_cpu_seconds_total", 0),
 		Server:    cmp.Or(label(s.members[0], `sluice_build_info{build="`), "etcd "+label(s.members[0], `etcd_server_version{server_version="`)),
 	}
-	for _, m := range s.members {
-		r.Watchers += m[watchers]
+	var before float64
+	for i, m := range s.members {
+		r.Watchers, before = r.Watchers+m[watchers], before+first.members[i][watchers]
 	}
-	r.Watchers = max(r.Watchers-1, 0)
+	r.Watchers = max(r.Watchers-1, before-1, 0)
+	const racingMax = 0.05 // of the recorder's own events, which it cannot count at the same moment as the members
+	if r.Events*seconds < racingMax*(s.ownEvents-first.ownEvents)+2 && r.Watchers == 0 {
+		r.Events = 0
+	}
 	return r
 }
 

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/keyscan"
@@ -44,6 +45,9 @@ type recorder struct {
 	renamer *renamer
 
 	events, bytes atomic.Int64 // that the watch has received; the sampler reads them
+	heard         atomic.Int64 // the time since began at which the member last responded
+	began         time.Time    // of the watch
+	lastWrite     time.Duration
 	totals        Totals
 	first, last   int64 // revisions of the cluster
 }
@@ -93,6 +97,21 @@ func (r *recorder) add(kv *mvccpb.KeyValue, c Change) error {
 // errComplete ends a watch that has lasted for the whole duration.
 var errComplete = errors.New("the recording is complete")
 
+var errSilent = errors.New("the member stopped responding")
+
+// responds reports whether the connection is alive, which a quiet watch does not show. No metric of the recording
+// counts this call, and an error from the member serves as well as a response.
+func (r *recorder) responds(ctx context.Context) bool {
+	call, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	_, _ = grpc_health_v1.NewHealthClient(r.Conn).Check(call, &grpc_health_v1.HealthCheckRequest{})
+	if deadline, _ := call.Deadline(); call.Err() != nil || time.Now().After(deadline) {
+		return false
+	}
+	r.heard.Store(int64(time.Since(r.began)))
+	return true
+}
+
 // watch records the writes. It uses no etcd client, which would hide a lost connection and then deliver the missed
 // writes at once.
 func (r *recorder) watch(interrupt context.Context) (Summary, error) {
@@ -102,21 +121,32 @@ func (r *recorder) watch(interrupt context.Context) (Summary, error) {
 	if err != nil {
 		return Summary{}, fmt.Errorf("watch the keys: %w", cmp.Or(context.Cause(ctx), rpctypes.Error(err)))
 	}
-	began := time.Now()
+	r.began = time.Now()
 	var summary Summary
 	var sampling sync.WaitGroup
 	sampling.Go(func() {
 		lasting, cancel := context.WithTimeout(ctx, r.Duration)
 		defer cancel()
 		defer context.AfterFunc(interrupt, cancel)()
-		summary.Rates, summary.Unmetered = r.sample(lasting, began)
+		summary.Rates, summary.Unmetered = r.sample(lasting)
+		if !r.responds(ctx) {
+			end(errSilent)
+		}
 		end(errComplete) // after the last sample, which counts this watch
 	})
-	cause, failure := r.receive(stream, began)
-	summary.Seconds = time.Since(began).Seconds()
+	sampling.Go(func() {
+		for r.responds(ctx) {
+			sleep.For(ctx, time.Second)
+		}
+		end(errSilent)
+	})
+	cause, failure := r.receive(stream)
+	summary.Seconds = time.Since(r.began).Seconds()
 	end(cause)
 	sampling.Wait()
 	switch cause = context.Cause(ctx); {
+	case errors.Is(cause, errSilent):
+		summary.Short, summary.Seconds = cause.Error(), max(time.Duration(r.heard.Load()), r.lastWrite).Seconds()
 	case !errors.Is(cause, errComplete):
 		summary.Short = cause.Error()
 	case interrupt.Err() != nil && summary.Seconds < r.Duration.Seconds():
@@ -146,7 +176,7 @@ func (r *recorder) open(ctx context.Context, end context.CancelCauseFunc) (pb.Wa
 }
 
 // receive writes the events until the stream ends, and returns why. failure is an error of the file.
-func (r *recorder) receive(stream pb.Watch_WatchClient, began time.Time) (cause, failure error) {
+func (r *recorder) receive(stream pb.Watch_WatchClient) (cause, failure error) {
 	for {
 		response, err := stream.Recv()
 		switch {
@@ -159,7 +189,8 @@ func (r *recorder) receive(stream pb.Watch_WatchClient, began time.Time) (cause,
 		}
 		r.events.Add(int64(len(response.Events)))
 		r.bytes.Add(int64(proto.Size(response)))
-		micros := max(time.Since(began).Microseconds(), 1)
+		r.lastWrite = time.Since(r.began)
+		micros := max(r.lastWrite.Microseconds(), 1)
 		for _, e := range response.Events {
 			c := Change{Micros: micros, Deleted: e.Type == mvccpb.DELETE, Joined: e.Kv.ModRevision == r.last}
 			err := r.add(e.Kv, c)
@@ -175,7 +206,7 @@ func (r *recorder) receive(stream pb.Watch_WatchClient, began time.Time) (cause,
 }
 
 // sample reads the metrics until ctx has ended, and once more. It returns the longest rates that it has, or else why not.
-func (r *recorder) sample(ctx context.Context, began time.Time) (rates *Rates, unmetered string) {
+func (r *recorder) sample(ctx context.Context) (rates *Rates, unmetered string) {
 	take := func() (s sample, err error) {
 		s.members, err = scrape(context.WithoutCancel(ctx), r.Metrics, min(r.Timeout, sampleEvery/2))
 		s.at, s.ownEvents, s.ownBytes = time.Now(), float64(r.events.Load()), float64(r.bytes.Load())
@@ -183,7 +214,7 @@ func (r *recorder) sample(ctx context.Context, began time.Time) (rates *Rates, u
 	}
 	first, failure := take()
 	for tick := 1; ctx.Err() == nil; tick++ {
-		r.Progress(fmt.Sprintf("watching: %.0f s of %v, %d writes", time.Since(began).Seconds(), r.Duration, r.events.Load()))
+		r.Progress(fmt.Sprintf("watching: %.0f s of %v, %d writes", time.Since(r.began).Seconds(), r.Duration, r.events.Load()))
 		if sleep.For(ctx, time.Second) && tick != 1 && tick%int(sampleEvery/time.Second) != 0 || first.members == nil {
 			continue
 		}

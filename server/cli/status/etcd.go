@@ -114,6 +114,9 @@ func (m *surveyed) describe() (statuspage.Member, []condition.Condition) {
 		At: time.Now(), Version: s.Version, Raft: statuspage.Raft{Applied: s.RaftAppliedIndex},
 		Store: statuspage.Store{Revision: s.Header.Revision, Size: s.DbSize, InUse: s.DbSizeInUse, Quota: max(s.DbSizeQuota, 0)},
 	}
+	if s.DbSizeQuota == 0 {
+		shown.Figures.Store.Quota = -1
+	}
 	for _, line := range s.Errors { // listing the alarms would write to the cluster's log
 		var alarm pb.AlarmMember
 		if prototext.Unmarshal([]byte(line), &alarm) == nil {

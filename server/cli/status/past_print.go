@@ -36,7 +36,7 @@ func timelineText(t *incidents.Timeline) string {
 	if t.First.IsZero() {
 		notes += "No minute of that time is in the history.\n"
 	} else if t.First.After(t.From) {
-		notes += "There is no record from then until " + minuteOf(t.First) + ".\n"
+		notes += "The first recorded minute is " + minuteOf(t.First) + ".\n"
 	}
 	for _, gap := range t.Gaps {
 		notes += "GAP: " + spanText(gap) + ": no member has a record.\n"

@@ -105,6 +105,8 @@ func databaseTable(members []statuspage.Member) string {
 		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &findings.Capacity{})
 		if store.Quota > 0 {
 			quota, share = findings.Bytes(store.Quota), findings.Percent(float64(store.Size)/float64(store.Quota))
+		} else if store.Quota < 0 {
+			quota = "unknown"
 		}
 		rows = append(rows, []string{
 			name(m), findings.Bytes(store.Size), findings.Bytes(store.InUse), quota, share,

@@ -101,7 +101,7 @@ func parse(args, environ []string) (o options, err error) {
 	case !slices.Contains([]string{"", "user", "host", "prefix"}, o.by):
 		return o, fmt.Errorf("--by %q: want user, host or prefix", o.by)
 	case o.limit < 0 || o.limit > loads.RowsMax:
-		return o, fmt.Errorf("--limit must be between 1 and %d", loads.RowsMax)
+		return o, fmt.Errorf("--limit must be between 1 and %d, or 0 for the default", loads.RowsMax)
 	case o.by != "":
 		o.limit = cmp.Or(o.limit, 20)
 	}

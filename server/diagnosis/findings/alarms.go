@@ -37,7 +37,7 @@ func (c Cluster) alarms() (found []condition.Condition) {
 
 func (c Cluster) quotaAlarm(ids []string) condition.Condition {
 	f := condition.Alarm.Bad("%s %s", c.raised("NOSPACE", ids), noSpaceEffect)
-	unmeasured := func(m Member) bool { return !m.Learner && m.Figures == nil }
+	unmeasured := func(m Member) bool { return !m.Learner && (m.Figures == nil || m.Figures.Quota < 0) }
 	switch near := c.nearQuota(); {
 	case len(near) > 0:
 		f.Text, f.Commands = f.Text+" "+near[0].size()+c.cause(near), c.shrink(near)

@@ -74,7 +74,7 @@ type Figures struct {
 	Stages             []Stage
 	Mailboxes          []Mailbox
 	QuorumWait         time.Duration // the longest recent one
-	Size, InUse, Quota int64         // of the database, in bytes; Quota is 0 for none
+	Size, InUse, Quota int64         // of the database, in bytes; Quota is 0 for none, and -1 if it is unknown
 	Capacity           Capacity      // zero for older members
 	Features           Features      // zero for older members
 

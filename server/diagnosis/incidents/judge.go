@@ -63,36 +63,54 @@ func graver(a, b condition.Level) condition.Level {
 	return a
 }
 
-// rank orders looks by how much their advice has to say.
+// The ranks order looks by how much they have to say.
+const (
+	rankClear = iota
+	rankWarning
+	rankUnsure
+	rankCause
+	rankFault // a problem that is more than a sign of delay, such as a member that is down
+)
+
 func (l *look) rank() int {
 	a := l.cluster.Advice
 	switch {
-	case findingLevel(l.cluster.Findings) == condition.Bad:
-		return 4
+	case slices.ContainsFunc(l.cluster.Findings, isFault):
+		return rankFault
 	case !advice.AllClear(*a) && !a.Unsure:
-		return 3
-	case !advice.AllClear(*a):
-		return 2
+		return rankCause
+	case !advice.AllClear(*a) && l.harm != 0:
+		return rankUnsure
 	case len(l.cluster.Findings) > 0:
-		return 1
+		return rankWarning
 	}
-	return 0
+	return rankClear
+}
+
+func isFault(f findings.Finding) bool {
+	return f.Level == condition.Bad && f.Kind != condition.Slow && f.Kind != condition.FullMailbox
 }
 
 // explainsMore reports whether a look should replace an earlier one of its minute. The later look knows more, but an
-// earlier one has seen the cause while it lasted.
+// earlier one has seen the cause while it lasted, and before an operator changed anything.
 func (l *look) explainsMore(earlier *look) bool {
+	rank, was := l.rank(), earlier.rank()
+	now, then := l.cluster.Advice, earlier.cluster.Advice
 	switch {
-	case earlier == nil:
+	case rank > was:
 		return true
-	case l.rank() < 2 || earlier.rank() == 4:
-		return l.rank() > earlier.rank() || l.rank() == earlier.rank() && (l.rank() < 2 || l.harm > 2*earlier.harm)
+	case rank < rankUnsure:
+		return rank == was
+	case was == rankFault:
+		return rank == was && l.harm > 2*earlier.harm
+	case rank < was:
+		return l.harm > 10*earlier.harm+1
 	case l.harm > 4*earlier.harm+1:
 		return true
-	case l.rank() != earlier.rank():
-		return l.rank() > earlier.rank()
+	case l.cluster.At.Sub(earlier.cluster.At).Seconds() > now.Seconds+now.Ended:
+		return false // a new setting or leader has restarted the measurement since
 	}
-	return l.harm > 1.5*earlier.harm || l.harm == 0 && l.cluster.Advice.Ended == 0
+	return now.Ended == 0 || l.harm == 0 && now.Bottleneck != then.Bottleneck
 }
 
 // trouble describes a minute of some level by its look and its heaviest clients.

@@ -27,8 +27,9 @@ type Point struct {
 	Slow    float64   `json:"slow,omitempty"`   // calls
 	Failed  float64   `json:"failed,omitempty"` // calls that failed or were refused
 	Reject  float64   `json:"rejected,omitempty"`
-	Rank    int       `json:"rank,omitempty"`    // higher if the advice has more to say; see look.rank
-	Trouble *Trouble  `json:"trouble,omitempty"` // nil unless the minute is part of an incident
+	Rank    int       `json:"rank,omitempty"`     // higher if the advice has more to say; see look.rank
+	Judged  int       `json:"judged_s,omitempty"` // the second of the minute in which the advice was given
+	Trouble *Trouble  `json:"trouble,omitempty"`  // nil unless the minute is part of an incident
 }
 
 // Trouble says what was wrong in a minute.
@@ -97,13 +98,16 @@ func (t *Trouble) gravity() int {
 	return map[condition.Level]int{condition.Warn: 1, condition.Bad: 2}[t.Level]
 }
 
-// compareViews prefers the graver view of a minute, and then the more complete one. The members' views differ by a
-// few seconds anyway, so those are ignored.
+// compareViews prefers the graver view of a minute, then a much more complete one, and then the one that says more. Of
+// equal views, the earliest is that of a member whose own clients felt the cause.
 func compareViews(a, b Point) int {
-	const toleranceSeconds = 20
-	covered := func(p Point) int { return int(p.Covered/toleranceSeconds + 0.5) }
-	return cmp.Or(cmp.Compare(a.Trouble.gravity(), b.Trouble.gravity()), cmp.Compare(covered(a), covered(b)),
-		cmp.Compare(a.Rank, b.Rank), cmp.Compare(a.Slow+a.Failed, b.Slow+b.Failed), cmp.Compare(a.P99, b.P99), cmp.Compare(a.Covered, b.Covered))
+	covered := 0
+	if min(a.Covered, b.Covered) < 0.75*max(a.Covered, b.Covered) {
+		covered = cmp.Compare(a.Covered, b.Covered)
+	}
+	return cmp.Or(cmp.Compare(a.Trouble.gravity(), b.Trouble.gravity()), covered, cmp.Compare(a.Rank, b.Rank),
+		cmp.Compare(b.Judged, a.Judged), cmp.Compare(a.Slow+a.Failed, b.Slow+b.Failed), cmp.Compare(a.P99, b.P99),
+		cmp.Compare(a.Covered, b.Covered))
 }
 
 // compareMinutes orders different minutes by how bad they were.

@@ -64,6 +64,7 @@ type recorder struct {
 	lasting  []findings.Finding // at the last look
 	stored   []event.Event      // of the previous minute, because a look returns some of them again
 	usual    float64            // see callLevel
+	silences int                // consecutive looks at which a connected member has not responded
 
 	open openMinute
 }
@@ -145,24 +146,37 @@ func (r *recorder) tick(ctx context.Context) {
 	}
 	starting := up < startGrace && (standing.Leader == 0 || standing.LostPeers > 0 || standing.Members == nil)
 	ends := !wall.Truncate(time.Minute).Equal(r.open.at)
-	if starting || !r.schedule.due(up, symptoms) && !ends && r.tally.processes != nil {
+	if starting || !r.schedule.due(up, symptoms) && !ends && r.tally.processes != nil && r.silences != 1 {
 		return
 	}
 	report := r.Page.Look(ctx, r.window())
 	if ctx.Err() != nil {
 		return
 	}
-	r.count(report, true)
+	judged := r.confirmed(report.Cluster)
+	r.count(report, judged)
 	if ends {
 		r.finish()
 		r.tally.next(report)
 		r.open = openMinute{at: wall.Truncate(time.Minute), began: now}
-		if c := report.Cluster; findingLevel(c.Findings) == condition.Bad { // it may end before the next look
+		if c := report.Cluster; judged && findingLevel(c.Findings) == condition.Bad { // it may end before the next look
 			r.open.kept = &look{cluster: c, keyed: r.Page.AdviceWithKeys(report), harm: -1}
 			r.open.level, r.open.findings = condition.Bad, c.Findings
 		}
 	}
 	r.publish()
+}
+
+// confirmed reports whether a look can be believed. A request can fail because this member was paused, so the silence
+// of a connected member counts only at the second look, which follows at once.
+func (r *recorder) confirmed(c *statuspage.Cluster) bool {
+	r.silences++
+	if !slices.ContainsFunc(c.Members, func(m statuspage.Member) bool {
+		return m.Failure == "" && (m.Reach == statuspage.Late || m.Reach == statuspage.Silent)
+	}) {
+		r.silences = 0
+	}
+	return r.silences != 1
 }
 
 // window returns the time that the open minute has lasted.
@@ -225,7 +239,7 @@ func (r *recorder) noteFindings(found []findings.Finding) {
 func (r *recorder) encode() []byte {
 	o, c := &r.open, r.open.kept.cluster
 	m := Minute{
-		Point: Point{At: o.at.UTC(), Rank: 2 * o.kept.rank()},
+		Point: Point{At: o.at.UTC(), Rank: 2 * o.kept.rank(), Judged: int(c.At.Sub(o.at).Seconds())},
 		Detail: Detail{
 			SeenBy: cmp.Or(c.Members[0].Name, c.Self), JudgedAt: c.At.UTC().Truncate(time.Second), Advice: *c.Advice,
 			Findings: addFindings(o.findings, nil), Slowest: o.slowest,

@@ -2,6 +2,8 @@ package incidents
 
 import (
 	"cmp"
+	"fmt"
+	"hash/crc32"
 	"slices"
 
 	"sluice/internal/event"
@@ -67,7 +69,7 @@ func nameOf(m members.Member) string { return cmp.Or(m.Name, text.Hex(m.ID)) }
 func membershipChanges(before, now []members.Member) (events []event.Event) {
 	add := func(m members.Member, change string) {
 		events = append(events, event.New(event.Membership, "The member %s was %s.", nameOf(m), change).
-			Keyed("%x %s", m.ID, change))
+			Keyed("%x %s %x", m.ID, change, crc32.ChecksumIEEE(fmt.Append(nil, m.PeerURLs))))
 	}
 	for _, m := range now {
 		i := slices.IndexFunc(before, func(other members.Member) bool { return other.ID == m.ID })

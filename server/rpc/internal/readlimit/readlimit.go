@@ -1,17 +1,19 @@
 // Package readlimit delays the reads that match a rule with read-bytes-per-second.
 //
-// A rule works like a link of that speed. Its reads pass in the order of their arrival, each after the time that its
-// response would take on that link. An idle rule has one second's worth in hand. A read that gives up costs nothing.
+// A rule works like a link of that speed: a read passes after the time that its response would take on that link. An
+// idle rule has one second's worth in hand. Reads take turns on the link in small packets, and the large ones use it one
+// at a time, so a small read never waits for a large one.
 package readlimit
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	"sluice/internal/periodic"
+	"golang.org/x/sync/errgroup"
+
 	"sluice/internal/sleep"
 	"sluice/mailbox"
 	"sluice/stages/propose"
@@ -19,21 +21,9 @@ import (
 
 const (
 	burst = time.Second
-	// recheckEvery is how soon a waiting read follows a change of the rules.
-	recheckEvery = periodic.Step
+	// packet is the time of one turn on the link, and smallMax the time above which a read is large.
+	packet, smallMax = 20 * time.Millisecond, 250 * time.Millisecond
 )
-
-// Span is a range of keys, as in a request: End is empty for one key, and a zero byte for all keys from Key on.
-type Span struct{ Key, End []byte }
-
-// overlaps reports whether the span can contain a key with the prefix.
-func (s Span) overlaps(prefix []byte) bool {
-	if bytes.HasPrefix(s.Key, prefix) {
-		return true
-	}
-	unbounded := len(s.End) == 1 && s.End[0] == 0
-	return bytes.Compare(s.Key, prefix) < 0 && (unbounded || bytes.Compare(s.End, prefix) > 0)
-}
 
 // Limiter applies a member's current rules. It is safe for concurrent use.
 type Limiter struct {
@@ -51,10 +41,22 @@ type ruleSet struct {
 	list   []*rule
 }
 
+// rule has two locks, whose waiters can give up.
 type rule struct {
 	propose.Share
-	turn chan struct{} // a lock whose waiters can give up; it guards paid
-	paid time.Time     // when the link has carried all reads so far
+	large chan struct{} // a large read holds it throughout
+	turn  chan struct{} // guards paid
+	paid  time.Time     // when the link has carried all packets so far
+}
+
+// find returns the rule for s, which keeps its state if the set has it.
+func (set *ruleSet) find(s propose.Share) *rule {
+	if set != nil {
+		if i := slices.IndexFunc(set.list, func(r *rule) bool { return r.Share == s }); i >= 0 {
+			return set.list[i]
+		}
+	}
+	return &rule{Share: s, large: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
 func (l *Limiter) current() *ruleSet {
@@ -67,7 +69,7 @@ func (l *Limiter) current() *ruleSet {
 		set := &ruleSet{source: source}
 		for _, s := range source.List() {
 			if s.ReadBytesPerSecond > 0 {
-				set.list = append(set.list, &rule{Share: s, turn: make(chan struct{}, 1)})
+				set.list = append(set.list, old.find(s))
 			}
 		}
 		if l.rules.CompareAndSwap(old, set) {
@@ -81,72 +83,95 @@ func (l *Limiter) Active() bool { return len(l.current().list) > 0 }
 
 var errRulesChanged = errors.New("the rules have changed")
 
-// Wait returns when every rule that matches a read lets it pass, or with the error of ctx. size returns the bytes of
-// its response, and is called only if a rule matches.
-func (l *Limiter) Wait(ctx context.Context, user string, spans []Span, size func() int64) error {
-	set, bytes := l.current(), int64(-1)
-	for _, r := range set.list {
-		if !r.matches(user, spans) {
+// Wait returns when every rule lets a read pass, or with the error of ctx. size returns the bytes of the response that
+// are for keys with a prefix. limited is false if no rule had anything to count.
+func (l *Limiter) Wait(ctx context.Context, user string, size func(prefix string) int64) (limited bool, err error) {
+	var rules errgroup.Group
+	for _, r := range l.current().list {
+		if r.OfUser && r.User != user {
 			continue
 		}
-		if bytes < 0 {
-			bytes = size()
-		}
-		err := l.pay(ctx, set, r, bytes)
-		if errors.Is(err, errRulesChanged) {
-			return l.Wait(ctx, user, spans, size)
-		}
-		if err != nil {
-			return err
+		if bytes := size(r.Prefix); bytes > 0 {
+			limited = true
+			rules.Go(func() error { return l.pay(ctx, r, bytes) })
 		}
 	}
-	return nil
+	err = rules.Wait()
+	if errors.Is(err, errRulesChanged) {
+		_, err = l.Wait(ctx, user, size)
+	}
+	return limited, err
 }
 
-func (r *rule) matches(user string, spans []Span) bool {
-	if r.OfUser {
-		return r.User == user
-	}
-	for _, s := range spans {
-		if s.overlaps([]byte(r.Prefix)) {
-			return true
-		}
-	}
-	return false
-}
-
-func (l *Limiter) pay(ctx context.Context, set *ruleSet, r *rule, bytes int64) error {
-	select {
-	case r.turn <- struct{}{}:
-	default:
-		l.Gate.Add(1)
-		select {
-		case r.turn <- struct{}{}:
-			l.Gate.Add(-1)
-		case <-ctx.Done():
-			l.Gate.Add(-1)
+func (l *Limiter) pay(ctx context.Context, r *rule, bytes int64) error {
+	const secondsMax = 1 << 30 // fits a Duration
+	left := time.Duration(min(float64(bytes)/float64(r.ReadBytesPerSecond), secondsMax) * float64(time.Second))
+	w := waiter{gate: &l.Gate}
+	defer w.leave()
+	if left > smallMax {
+		if !w.lock(ctx, r.large) {
 			return ctx.Err()
 		}
+		defer func() { <-r.large }()
 	}
-	defer func() { <-r.turn }()
-	const secondsMax = 1 << 30 // fits a Duration
-	start := time.Now().Add(-burst)
-	if r.paid.After(start) {
-		start = r.paid
-	}
-	due := start.Add(time.Duration(min(float64(bytes)/float64(r.ReadBytesPerSecond), secondsMax) * float64(time.Second)))
-	if time.Until(due) > 0 {
-		l.Gate.Add(1)
-		defer l.Gate.Add(-1)
-	}
-	for time.Until(due) > 0 {
-		if l.current() != set {
+	for ; left > 0; left -= packet {
+		if !slices.Contains(l.current().list, r) {
 			return errRulesChanged
 		}
-		if !sleep.For(ctx, min(time.Until(due), recheckEvery)) {
+		if !w.send(ctx, r, min(left, packet)) {
 			return ctx.Err()
 		}
 	}
-	r.paid = due
 	return nil
+}
+
+// waiter counts a read at the gate, from the first time that it must wait. Its methods return false if ctx has ended.
+type waiter struct {
+	gate    *mailbox.Gate
+	counted bool
+}
+
+func (w *waiter) enter() {
+	if !w.counted {
+		w.counted = true
+		w.gate.Add(1)
+	}
+}
+
+func (w *waiter) leave() {
+	if w.counted {
+		w.gate.Add(-1)
+	}
+}
+
+func (w *waiter) lock(ctx context.Context, lock chan struct{}) bool {
+	select {
+	case lock <- struct{}{}:
+		return true
+	default:
+	}
+	w.enter()
+	select {
+	case lock <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// send takes one turn on the link.
+func (w *waiter) send(ctx context.Context, r *rule, takes time.Duration) bool {
+	if !w.lock(ctx, r.turn) {
+		return false
+	}
+	defer func() { <-r.turn }()
+	if idle := time.Now().Add(-burst); r.paid.Before(idle) {
+		r.paid = idle
+	}
+	r.paid = r.paid.Add(takes)
+	if time.Until(r.paid) <= 0 {
+		return true
+	}
+	w.enter()
+	return sleep.For(ctx, time.Until(r.paid))
 }

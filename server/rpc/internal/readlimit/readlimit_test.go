@@ -27,7 +27,7 @@ func ofUser(name string, rate int64) propose.Share {
 // read returns how long a read of one key has waited.
 func read(ctx context.Context, l *Limiter, user string, bytes int64) (time.Duration, error) {
 	began := time.Now()
-	err := l.Wait(ctx, user, []Span{{Key: []byte("/a/k")}}, func() int64 { return bytes })
+	_, err := l.Wait(ctx, user, func(string) int64 { return bytes })
 	return time.Since(began), err
 }
 
@@ -58,17 +58,26 @@ func TestConcurrentReadersShareTheRate(t *testing.T) {
 	}
 }
 
-func TestReadThatGivesUpCostsNothing(t *testing.T) {
+func TestSmallReadWaitsForNoLargeOneEvenIfThatGivesUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		l, _ := limiter(ofUser("batch", 1))
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		l, _ := limiter(propose.Share{Prefix: "/a/", ReadBytesPerSecond: 10_000})
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if _, err := read(ctx, l, "batch", 1<<62); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+		var heavy sync.WaitGroup
+		for range 20 {
+			heavy.Go(func() {
+				if _, err := read(ctx, l, "batch", 1<<62); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("got %v", err)
+				}
+			})
 		}
-		if waited, err := read(t.Context(), l, "batch", 1); waited > 0 || err != nil {
-			t.Errorf("the next read waited %v: %v", waited, err)
+		for range 30 {
+			wait.Advance(250 * time.Millisecond)
+			if waited, err := read(t.Context(), l, "app", 100); waited > 2*packet || err != nil {
+				t.Errorf("a small read waited %v: %v", waited, err)
+			}
 		}
+		heavy.Wait()
 	})
 }
 
@@ -79,7 +88,7 @@ func TestWaitingReadsFollowAChangeOfTheRules(t *testing.T) {
 		var readers sync.WaitGroup
 		for range 10 {
 			readers.Go(func() {
-				if waited, err := read(t.Context(), l, "batch", 1<<20); waited > time.Second+recheckEvery || err != nil {
+				if waited, err := read(t.Context(), l, "batch", 1<<20); waited > time.Second+packet || err != nil {
 					t.Errorf("waited %v: %v", waited, err)
 				}
 			})
@@ -88,22 +97,13 @@ func TestWaitingReadsFollowAChangeOfTheRules(t *testing.T) {
 	})
 }
 
-func TestEveryMatchingRuleApplies(t *testing.T) {
+func TestStrictestRuleAppliesAndOutlastsAChangeOfAnother(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		l, _ := limiter(propose.Share{Weight: 50}, ofUser("batch", 1<<30), propose.Share{Prefix: "/a/", ReadBytesPerSecond: 10})
+		strict := propose.Share{Prefix: "/a/", ReadBytesPerSecond: 10}
+		l, change := limiter(propose.Share{Weight: 50}, ofUser("batch", 20), strict)
+		time.AfterFunc(5*time.Second, func() { change(strict) })
 		if waited, err := read(t.Context(), l, "batch", 100); waited != 9*time.Second || err != nil {
 			t.Errorf("waited %v: %v", waited, err)
 		}
 	})
-}
-
-func TestRangeMatchesEveryPrefixThatItOverlaps(t *testing.T) {
-	for span, want := range map[[2]string]bool{
-		{"/b/k", ""}: true, {"/b/", "/b0"}: true, {"/", "0"}: true, {"\x00", "\x00"}: true, {"/a", "/b/k"}: true,
-		{"/a", ""}: false, {"/a", "/b/"}: false, {"/b0", "\x00"}: false, {"/b", ""}: false, {"/c", "/d"}: false,
-	} {
-		if got := (Span{[]byte(span[0]), []byte(span[1])}).overlaps([]byte("/b/")); got != want {
-			t.Errorf("%q: got %v", span, got)
-		}
-	}
 }
