@@ -149,3 +149,12 @@ func TestQueryDoesNotWaitForAStalledRead(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// BenchmarkWeek lists a week of minutes.
+func BenchmarkWeek(b *testing.B) {
+	d := directory(b.TempDir())
+	fill(b, d, recorded(b)[1], 7*24*60)
+	for b.Loop() {
+		alone(d).Since(b.Context(), time.Now().Add(-SinceMax))
+	}
+}
