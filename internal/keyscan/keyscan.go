@@ -1,12 +1,13 @@
 // Package keyscan reads a range of keys from a running etcd or Sluice, without slowing its other clients much.
 //
-// etcd counts all keys of a range for each page, and holds up writes meanwhile. So the range of a page ends where the
-// keys of the previous page suggest, and not at the end of the scan.
+// etcd counts all keys of a range for each page, and holds up writes meanwhile. So a scan reads a series of short
+// ranges, and learns from their counts which prefixes are too large to be asked for whole.
 package keyscan
 
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -26,6 +27,8 @@ const (
 	pageBytes                  = 128 << 10
 	// responseBytesMax bounds the memory of a page. A larger one is asked for again, with one key.
 	responseBytesMax = 32 << 20
+	// rangeKeysMax is the count above which a range is split.
+	rangeKeysMax = 2048
 	// restFactor is how much longer than a page's request the pause after it lasts.
 	restFactor = 4
 )
@@ -40,14 +43,14 @@ type Scan struct {
 
 // Run calls visit for each key, in order.
 func (s Scan) Run(ctx context.Context, visit func(*mvccpb.KeyValue) error) error {
-	from, depth, limit := s.Prefix, len(s.Prefix), int64(pageKeysFirst)
-	if len(from) == 0 {
-		from = []byte{0}
+	c, limit := cursor{from: s.Prefix, large: s.Prefix}, int64(pageKeysFirst)
+	if len(c.from) == 0 {
+		c.from = []byte{0}
 	}
-	for last, widen := End(s.Prefix), 1; ; {
-		depth = max(min(depth, len(from)), len(s.Prefix))
-		end, began := End(from[:depth]), time.Now()
-		page, err := s.page(ctx, from, end, limit)
+	c.aim(1)
+	for {
+		began := time.Now()
+		page, err := s.page(ctx, c.from, c.end, limit)
 		if status.Code(err) == codes.ResourceExhausted && limit > 1 {
 			limit = 1
 			continue
@@ -61,22 +64,59 @@ func (s Scan) Run(ctx context.Context, visit func(*mvccpb.KeyValue) error) error
 				return err
 			}
 		}
-		n := len(page.Kvs)
-		switch {
-		case page.More && n > 0:
-			from, depth = append(slices.Clone(page.Kvs[n-1].Key), 0), sharedBytes(page.Kvs[0].Key, page.Kvs[n-1].Key)
-			widen = 1
+		if page.More && len(page.Kvs) > 0 {
 			limit = min(max(limit*pageBytes/int64(proto.Size(page)), 1), 2*limit, pageKeysMax)
-		case bytes.Equal(end, last):
+		} else if bytes.Equal(c.end, End(s.Prefix)) {
 			return nil
-		case int64(n) < limit/4+1:
-			from, depth, widen = end, depth-widen, min(2*widen, depth)
-		default:
-			from = end
 		}
+		c.advance(page)
 		if err := sleep.OrError(ctx, rest); err != nil {
 			return err
 		}
+	}
+}
+
+// cursor chooses the ranges. Each lies within the longest prefix of from that is taken to be large, and covers some
+// values of the byte after that prefix.
+type cursor struct {
+	from, end []byte
+	large     []byte // every prefix of it is taken to be large
+	depth     int    // the length of the range's prefix
+	values    int
+	keys      int64 // that the range had at first
+}
+
+func (c *cursor) aim(values int) {
+	c.depth, c.values, c.keys = sharedBytes(c.from, c.large), values, 0
+	next := values
+	if c.depth < len(c.from) {
+		next += int(c.from[c.depth])
+	}
+	c.end = append(slices.Clone(c.from[:c.depth]), byte(next))
+	if next > math.MaxUint8 {
+		c.end = End(c.from[:c.depth])
+	}
+}
+
+func (c *cursor) advance(page *pb.RangeResponse) {
+	c.keys = max(c.keys, page.Count)
+	if n := len(page.Kvs); page.More && n > 0 {
+		first, last := page.Kvs[0].Key, page.Kvs[n-1].Key
+		c.from = append(slices.Clone(last), 0)
+		if page.Count > rangeKeysMax {
+			c.large = last[:sharedBytes(first, last)]
+			c.aim(1)
+		}
+		return
+	}
+	c.from = c.end
+	switch {
+	case sharedBytes(c.from, c.large) != c.depth:
+		c.aim(1)
+	case c.keys < rangeKeysMax/8:
+		c.aim(4 * c.values)
+	default:
+		c.aim(c.values)
 	}
 }
 

@@ -41,7 +41,7 @@ func (s *store) Range(_ context.Context, r *pb.RangeRequest, _ ...grpc.CallOptio
 		to = len(s.keys)
 	}
 	s.pages, s.counted = s.pages+1, s.counted+to-from
-	page := &pb.RangeResponse{More: to-from > int(r.Limit)}
+	page := &pb.RangeResponse{More: to-from > int(r.Limit), Count: int64(to - from)}
 	for _, key := range s.keys[from:min(to, from+int(r.Limit))] {
 		page.Kvs = append(page.Kvs, &mvccpb.KeyValue{Key: []byte(key)})
 	}
@@ -70,7 +70,7 @@ func (s *store) check(t *testing.T) {
 
 func TestEveryKeyIsVisitedOnceWhateverItsBytes(t *testing.T) {
 	const alphabet = "\x00a/\xfe\xff"
-	for seed := range uint64(300) {
+	for seed := range uint64(120) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		word := func(n int) (w string) {
 			for range n {
@@ -80,8 +80,8 @@ func TestEveryKeyIsVisitedOnceWhateverItsBytes(t *testing.T) {
 			return w
 		}
 		s := &store{prefix: word(random.IntN(3)), limitMax: 1 + random.Int64N(40)}
-		for range random.IntN(500) {
-			s.keys = append(s.keys, word(1+random.IntN(6)))
+		for range random.IntN(500 << (seed % 6)) {
+			s.keys = append(s.keys, word(1+random.IntN(8)))
 		}
 		s.check(t)
 	}
@@ -89,10 +89,14 @@ func TestEveryKeyIsVisitedOnceWhateverItsBytes(t *testing.T) {
 
 func TestServerCountsEachKeyOnlyAFewTimes(t *testing.T) {
 	const keys = 200_000
-	for _, format := range []string{"/k/%09d", "/registry/pods/%x/pod"} {
+	for format, key := range map[string]func(i uint32) string{
+		"numbers":    func(i uint32) string { return fmt.Sprintf("/k/%09d", i) },
+		"hashes":     func(i uint32) string { return fmt.Sprintf("/registry/pods/%x/pod", i*2654435761) },
+		"namespaces": func(i uint32) string { return fmt.Sprintf("/registry/pods/ns-%d/pod-%d", i/100, i%100) },
+	} {
 		s := &store{limitMax: pageKeysMax}
-		for i := range keys {
-			s.keys = append(s.keys, fmt.Sprintf(format, uint32(i)*map[bool]uint32{true: 1, false: 2654435761}[len(format) < 9]))
+		for i := range uint32(keys) {
+			s.keys = append(s.keys, key(i))
 		}
 		s.check(t)
 		if s.counted > 20*keys || s.pages > 4*keys/pageKeysMax {

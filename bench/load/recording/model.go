@@ -87,7 +87,7 @@ func (r Summary) recorded() []string {
 }
 
 func (r Summary) modelled() []string {
-	const always = "Values are random bytes. Users, TLS, old revisions and compactions are not replayed."
+	const always = "Values are random bytes. Users, TLS, the JSON API, old revisions and compactions are not replayed."
 	if r.Rates == nil {
 		return []string{"A replay has only the writes, because the metrics could not be read: " +
 			text.Printable(r.Unmetered) + ".", always}

@@ -94,6 +94,11 @@ var readingScripts = []script{
 	{in: down, run: "sluice status --endpoint $URL -o json", want: "1"},
 	{in: empty, run: "await sluice status", match: names, want: "0 [other]", long: true},
 
+	{in: idle, run: "await sluice status --compare", match: `history agree`, want: "0 [history agree]"},
+	{in: idle, run: "sluice top --endpoint $URL -o json", want: "0"},
+	{in: down, run: "sluice top", want: "1"},
+	{in: empty, run: "sluice top", want: "0"},
+
 	{in: idle, run: "sluice usage --endpoint $URL -o json --prefix /a/ --depth 3 --limit 2",
 		match: `"keys": \d+`, want: `0 ["keys": 0 "keys": 1]`},
 	{in: idle | down, run: "sluice usage backup.db -o json --depth 1", match: `"keys": 2`,
@@ -158,6 +163,7 @@ var wrongScripts = []script{
 	{in: wrong, run: "sluice tune mailbox-watch=3 wrong=1", want: "1"},
 	{in: wrong, run: "sluice tune --endpoint $URL --cacert missing", want: "2"},
 	{in: wrong, run: "sluice status wrong", want: "2"},
+	{in: wrong, run: "sluice top --by wrong", want: "2"},
 	{in: wrong, run: "sluice usage --depth wrong", want: "2"},
 	{in: wrong, run: "sluice history", want: "2"},
 	{in: wrong, run: "sluice revert --prefix '' --to-revision 1 --apply", want: "2"},
@@ -172,7 +178,7 @@ var wrongScripts = []script{
 	{in: wrong, run: "sluice gateway start --wrong", want: "1"},
 	{in: wrong, run: "sluice grpc-proxy start --wrong", want: "1"},
 	wrongBench("local"), wrongBench("bench"), wrongBench("bench stages"), wrongBench("bench sweep"),
-	wrongBench("bench local"),
+	wrongBench("bench local"), wrongBench("bench record"),
 }
 
 func wrongBench(command string) script {
@@ -201,6 +207,11 @@ var serverScripts = []script{
 const results = " --ops 64 --json $TMPDIR/r >&2 && cat $TMPDIR/r"
 
 var benchScripts = []script{
+	{in: idle, want: "0 +traffic.rec",
+		run: "while etcdctl --endpoints $URL get /c; do :; done >/dev/null & " +
+			"sluice bench record --endpoints $URL --duration 2s --out traffic.rec; kill $!"},
+	{in: down, run: "sluice bench record --endpoints $URL --out traffic.rec", want: "1"},
+	{in: empty, run: "sluice bench record --out traffic.rec", want: "2"},
 	{in: idle, run: "sluice bench --endpoints $URL --workload put" + results, want: "0", long: true,
 		prints: stagesResult},
 	{in: idle, want: "0", prints: sweepResult,
