@@ -63,6 +63,9 @@ const mallocs = "mallocs"
 // allocationsPerPing is what both ends of a ping between two members allocate.
 const allocationsPerPing = 200
 
+// allocationsPerLook is what the incident history allocates for each member, at a start and then about once a minute.
+const allocationsPerLook = 4000
+
 // allocations returns how many objects a member has allocated. A scrape has that too, but allocates as much as hundreds
 // of puts.
 func allocations(t *testing.T, d *process.Daemon) float64 {
@@ -128,6 +131,7 @@ func TestWorkPerPutIsBounded(t *testing.T) {
 				got += m.of(b.prefix, b.part)
 				if b.prefix == mallocs { // a busy machine can make the leader look for a faster voter
 					got -= allocationsPerPing * m.of("sluice_handover_pings_total", "")
+					got -= allocationsPerLook * n * m.of("sluice_history_looks_total", "")
 				}
 			}
 			// A put that meets a tick or a heartbeat can take an extra step, and the start-up may not have ended.

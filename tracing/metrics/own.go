@@ -31,6 +31,7 @@ type Own struct {
 	MaxLearnersMismatch prometheus.Gauge       // sluice_max_learners_mismatch
 	StepDowns           *prometheus.CounterVec // sluice_leader_step_downs_total{reason}
 	HandoverPings       prometheus.Counter     // sluice_handover_pings_total
+	HistoryLooks        prometheus.Counter     // sluice_history_looks_total
 	Repairs             prometheus.Counter     // sluice_repair_completed_total
 	RepairCopiesSent    prometheus.Counter     // sluice_repair_copies_sent_total
 	BuildInfo           *prometheus.GaugeVec   // sluice_build_info{version,build}
@@ -50,6 +51,8 @@ func newOwn(b builder) *Own {
 		LeaderLosses: b.counter("sluice_leader_losses_total", "Elections other than leadership transfers."),
 		HandoverPings: b.counter("sluice_handover_pings_total",
 			"Pings that this member has sent to its peers, so that a leader can find a faster voter."),
+		HistoryLooks: b.counter("sluice_history_looks_total",
+			"Times that this member has collected all members' figures for the incident history."),
 		StepDowns: b.counterVec("sluice_leader_step_downs_total",
 			"Times that this member gave up leadership by itself: because it was slow or fenced, or for its disk or space.",
 			"reason"),

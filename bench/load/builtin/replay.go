@@ -215,7 +215,7 @@ func (p *replay) write(ctx context.Context, c *clientv3.Client, writes []recordi
 	}
 	switch {
 	case p.model.Conditional:
-		holds := clientv3.Compare(clientv3.ModRevision(p.key(writes[0].Key)), "<", math.MaxInt64)
+		holds := clientv3.Compare(clientv3.ModRevision(p.key(writes[0].Key)), "<", int64(math.MaxInt64))
 		_, err = c.Txn(ctx).If(holds).Then(ops...).Commit()
 	case len(ops) > 1:
 		_, err = c.Txn(ctx).Then(ops...).Commit()

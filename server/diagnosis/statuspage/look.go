@@ -56,6 +56,7 @@ func Slowest(records []tracing.Record) []tracing.Record {
 
 // Look returns a Report whose Tuning has the Interval of the last window, and names keys. Its Cluster names none.
 func (p *Pipeline) Look(ctx context.Context, window time.Duration) Report {
+	p.cfg.Metrics.Own.HistoryLooks.Inc()
 	request := peerRequest{Keys: true, Window: window.Seconds()}
 	known := p.cfg.Members()
 	p.ask(ctx, known, &p.forHistory, request)
