@@ -70,10 +70,8 @@ func (c *Cluster) Restart(exited *process.Daemon) (*process.Daemon, error) {
 // Failure describes the first member that has exited, or returns nil if all are running.
 func (c *Cluster) Failure() error {
 	for _, d := range c.Members[:c.watched] {
-		select {
-		case <-d.Exited():
+		if d.HasExited() {
 			return c.ExitError(d)
-		default:
 		}
 	}
 	return nil

@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"sluice/internal/sleep"
 )
 
 // Cluster is several daemons, of one kind or of both, that form one cluster on loopback. Its methods are not
@@ -236,30 +239,20 @@ func (d *Daemon) appear(ctx context.Context) error {
 	if err := d.Spawn(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
-	defer cancel()
 	address := strings.TrimPrefix(strings.TrimPrefix(d.Client, "https://"), "http://")
 	listens := false // a client that comes too early tries again after a second only
-	for {
+	return d.await(ctx, d.Name, time.Minute, 5*time.Millisecond, func(ctx context.Context) bool {
 		if !listens {
-			if c, err := net.Dial("tcp", address); err == nil {
-				c.Close()
-				listens = true
+			conn, err := net.Dial("tcp", address)
+			if err != nil {
+				return false
 			}
+			conn.Close()
+			listens = true
 		}
-		if listens {
-			if _, err := d.Status(ctx); err == nil {
-				return nil
-			}
-		}
-		select {
-		case <-d.exited:
-			return fmt.Errorf("%w: %s ended: %v\n%s", ErrNotReady, d.Name, d.state, d.Log())
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %s: %w\n%s", ErrNotReady, d.Name, ctx.Err(), d.Log())
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
+		_, err := d.Status(ctx)
+		return err == nil
+	})
 }
 
 // Promote makes the learner d a voter as soon as it has caught up.
@@ -277,10 +270,8 @@ func (c *Cluster) Promote(ctx context.Context, d *Daemon) error {
 		if _, err = cli.MemberPromote(ctx, id); err == nil {
 			return c.changed(ctx, d.awaitReady(ctx))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("promote %s: %w", d.Name, err)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
@@ -310,13 +301,7 @@ func (c *Cluster) Remove(ctx context.Context, d *Daemon) error {
 	if err != nil {
 		return err
 	}
-	rest := make([]*Daemon, 0, len(c.Members))
-	for _, m := range c.Members {
-		if m != d {
-			rest = append(rest, m)
-		}
-	}
-	c.Members = rest
+	c.Members = slices.DeleteFunc(slices.Clone(c.Members), func(m *Daemon) bool { return m == d })
 	cli, err := c.Connect()
 	if err != nil {
 		return err
@@ -347,10 +332,8 @@ func settled(ctx context.Context, done error, change func(ctx context.Context) e
 		case !errors.Is(err, rpctypes.ErrUnhealthy) && !late:
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 200*time.Millisecond) {
 			return err
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

@@ -88,7 +88,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 
 // Spawn runs the daemon and returns at once.
 func (d *Daemon) Spawn() error {
-	words := append(append(append([]string{}, d.Under...), d.Program), append(d.flags(), d.Extra...)...)
+	words := slices.Concat(d.Under, []string{d.Program}, d.flags(), d.Extra)
 	d.cmd = exec.Command(words[0], words[1:]...)
 	d.cmd.Env = append(os.Environ(), d.Env...)
 	d.cmd.SysProcAttr = mortal()
@@ -125,7 +125,7 @@ func (d *Daemon) Spawn() error {
 
 func (d *Daemon) flags() []string {
 	if d.args != nil {
-		return slices.Clone(d.args)
+		return d.args
 	}
 	name, advertised := cmp.Or(d.Name, "m1"), cmp.Or(d.Advertised, d.Peer)
 	cluster := append([]string{name + "=" + advertised}, d.Others...)
@@ -145,32 +145,47 @@ func (d *Daemon) flags() []string {
 }
 
 func (d *Daemon) awaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
-	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
 	client := d.HTTP()
 	defer client.CloseIdleConnections()
-	for {
-		if healthy(ctx, client, d.PagesURL()) {
-			return nil
-		}
+	return d.await(ctx, d.Program, time.Minute, 10*time.Millisecond, func(ctx context.Context) bool {
+		return answersOK(ctx, client, d.PagesURL()+"/health?exclude=NOSPACE&exclude=CORRUPT", time.Second)
+	})
+}
+
+// await calls ready at intervals until it reports true. If the process exits or the limit passes first, it returns
+// ErrNotReady with the given name and the end of the log.
+func (d *Daemon) await(
+	ctx context.Context, name string, limit, interval time.Duration, ready func(context.Context) bool,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for !ready(ctx) {
 		select {
 		case <-d.exited:
-			return fmt.Errorf("%w: %s ended: %v\n%s", ErrNotReady, d.Program, d.state, d.Log())
+			return fmt.Errorf("%w: %s ended: %v\n%s", ErrNotReady, name, d.state, d.Log())
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s: %w\n%s", ErrNotReady, d.Program, ctx.Err(), d.Log())
+			return fmt.Errorf("%w: %s: %w\n%s", ErrNotReady, name, ctx.Err(), d.Log())
 		case <-tick.C:
 		}
 	}
+	return nil
 }
 
 // PagesURL is where the daemon's pages are.
-func (d *Daemon) PagesURL() string {
-	if d.Pages != "" {
-		return d.Pages
+func (d *Daemon) PagesURL() string { return cmp.Or(d.Pages, d.Client) }
+
+// Database returns the path of the member's database file.
+func (d *Daemon) Database() string { return filepath.Join(d.Dir, "member", "snap", "db") }
+
+// DatabaseBytes returns the size of that file, or 0 if there is none.
+func (d *Daemon) DatabaseBytes() int64 {
+	info, err := os.Stat(d.Database())
+	if err != nil {
+		return 0
 	}
-	return d.Client
+	return info.Size()
 }
 
 // HTTP returns a client for the daemon's pages, with connections of its own.
@@ -178,10 +193,10 @@ func (d *Daemon) HTTP() *http.Client {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: d.TLS}}
 }
 
-func healthy(ctx context.Context, client *http.Client, url string) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+func answersOK(ctx context.Context, client *http.Client, url string, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/health?exclude=NOSPACE&exclude=CORRUPT", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return false
 	}
@@ -218,6 +233,16 @@ func (d *Daemon) Stop() error {
 
 // Exited is closed once the process has ended.
 func (d *Daemon) Exited() <-chan struct{} { return d.exited }
+
+// HasExited reports whether the process has ended.
+func (d *Daemon) HasExited() bool {
+	select {
+	case <-d.exited:
+		return true
+	default:
+		return false
+	}
+}
 
 // State is how the process ended; valid after Exited.
 func (d *Daemon) State() *os.ProcessState { return d.cmd.ProcessState }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sluice/internal/sleep"
 )
 
 // ErrCannotDelay is returned where syncs of the disk cannot be made slower.
@@ -90,9 +92,6 @@ func (d *Daemon) StallSyncs(ctx context.Context, delay time.Duration) (end func(
 			end()
 			return nil, fmt.Errorf("%w: no tracer takes hold of %d: %w", ErrCannotDelay, d.PID(), err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(10 * time.Millisecond):
-		}
+		sleep.For(ctx, 10*time.Millisecond)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -21,11 +20,8 @@ type APIServer struct {
 	Extra  []string     // further flags
 	Client *http.Client // trusts the server and is its administrator
 
-	program, dir, store string
-	cmd                 *exec.Cmd
-	log                 *logBuffer
-	exited              chan struct{}
-	state               error // of Wait; read after exited
+	dir, store string
+	daemon     *Daemon
 }
 
 // NewAPIServer describes a kube-apiserver on a free loopback port with its keys below dir.
@@ -34,7 +30,8 @@ func NewAPIServer(program, dir string, store *Daemon, extra ...string) (*APIServ
 	if err != nil {
 		return nil, err
 	}
-	a := &APIServer{URL: "https://" + address, Extra: extra, program: program, dir: dir, store: store.Client}
+	a := &APIServer{URL: "https://" + address, Extra: extra, dir: dir, store: store.Client}
+	a.daemon = &Daemon{Program: program}
 	roots, err := a.writeKeys()
 	if err != nil {
 		return nil, err
@@ -101,7 +98,7 @@ func (a *APIServer) Component(program string, flags ...string) (*Daemon, error) 
 
 // Start runs the server and returns when /readyz says so, or ErrNotReady with the end of its log.
 func (a *APIServer) Start(ctx context.Context) error {
-	args := []string{
+	a.daemon.args = []string{
 		"--etcd-servers=" + a.store, "--bind-address=127.0.0.1", "--secure-port=" + portOf(a.URL),
 		// The address is only written into the service "kubernetes", which may not name loopback.
 		"--advertise-address=192.0.2.1", "--service-cluster-ip-range=10.96.0.0/16",
@@ -111,15 +108,10 @@ func (a *APIServer) Start(ctx context.Context) error {
 		"--token-auth-file=" + a.file("tokens.csv"), "--authorization-mode=RBAC",
 		"--disable-admission-plugins=ServiceAccount", // there is no controller that makes the accounts
 	}
-	a.cmd = exec.Command(a.program, append(args, a.Extra...)...)
-	a.cmd.SysProcAttr = mortal()
-	a.log = &logBuffer{}
-	a.cmd.Stderr, a.cmd.Stdout = a.log, a.log
-	if err := a.cmd.Start(); err != nil {
-		return fmt.Errorf("start %s: %w", a.program, err)
+	a.daemon.Extra = a.Extra
+	if err := a.daemon.Spawn(); err != nil {
+		return err
 	}
-	a.exited = make(chan struct{})
-	go func() { a.state = a.cmd.Wait(); close(a.exited) }()
 	return a.AwaitReady(ctx)
 }
 
@@ -127,47 +119,13 @@ func portOf(url string) string { return url[len("https://127.0.0.1:"):] }
 
 // AwaitReady returns when /readyz says ok, at most two minutes later.
 func (a *APIServer) AwaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		if a.ready(ctx) {
-			return nil
-		}
-		select {
-		case <-a.exited:
-			return fmt.Errorf("%w: %s ended: %v\n%s", ErrNotReady, a.program, a.state, a.Log())
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %s: %w\n%s", ErrNotReady, a.program, ctx.Err(), a.Log())
-		case <-tick.C:
-		}
-	}
-}
-
-func (a *APIServer) ready(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, a.URL+"/readyz", nil)
-	if err != nil {
-		return false
-	}
-	resp, err := a.Client.Do(req)
-	if err != nil {
-		return false
-	}
-	resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	return a.daemon.await(ctx, a.daemon.Program, 2*time.Minute, 100*time.Millisecond, func(ctx context.Context) bool {
+		return answersOK(ctx, a.Client, a.URL+"/readyz", 5*time.Second)
+	})
 }
 
 // Kill ends the server at once and waits for its end.
-func (a *APIServer) Kill() {
-	if a.cmd == nil || a.cmd.Process == nil {
-		return
-	}
-	_ = a.cmd.Process.Kill()
-	<-a.exited
-}
+func (a *APIServer) Kill() { a.daemon.Kill() }
 
 // Log returns the last lines that the server wrote.
-func (a *APIServer) Log() string { return a.log.tail() }
+func (a *APIServer) Log() string { return a.daemon.Log() }

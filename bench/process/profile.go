@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/google/pprof/profile"
 	"golang.org/x/sync/errgroup"
@@ -55,13 +56,7 @@ func (p *Profiler) Begin(ctx context.Context, daemons ...*Daemon) (end func() er
 
 // merge adds profiles up; a nil is none.
 func merge(parts ...*profile.Profile) (*profile.Profile, error) {
-	var some []*profile.Profile
-	for _, p := range parts {
-		if p != nil {
-			some = append(some, p)
-		}
-	}
-	whole, err := profile.Merge(some)
+	whole, err := profile.Merge(slices.DeleteFunc(parts, func(p *profile.Profile) bool { return p == nil }))
 	if err != nil {
 		return nil, fmt.Errorf("merge CPU profiles: %w", err)
 	}

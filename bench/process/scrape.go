@@ -36,6 +36,16 @@ func (d *Daemon) Scrape(ctx context.Context) (map[string]float64, error) {
 	return r, nil
 }
 
+// SumSamples adds up the samples of a scrape whose names start with prefix.
+func SumSamples(samples map[string]float64, prefix string) (sum float64) {
+	for name, v := range samples {
+		if strings.HasPrefix(name, prefix) {
+			sum += v
+		}
+	}
+	return sum
+}
+
 // Page returns one of the daemon's web pages, for the caller to read and close.
 func (d *Daemon) Page(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.PagesURL()+path, nil)

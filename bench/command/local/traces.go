@@ -36,14 +36,9 @@ func reportLostTraces(ctx context.Context, members []*process.Daemon, lines chan
 	}
 }
 
-func droppedTraces(ctx context.Context, d *process.Daemon) (sum float64, _ error) {
+func droppedTraces(ctx context.Context, d *process.Daemon) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, lossPoll)
 	defer cancel()
 	metrics, err := d.Scrape(ctx)
-	for series, n := range metrics {
-		if strings.HasPrefix(series, "sluice_trace_dropped_total{") {
-			sum += n
-		}
-	}
-	return sum, err
+	return process.SumSamples(metrics, "sluice_trace_dropped_total{"), err
 }

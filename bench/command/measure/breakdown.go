@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/bench/process"
 	"sluice/bench/report/chart"
 	"sluice/bench/report/page"
 	"sluice/internal/gates"
@@ -47,14 +48,7 @@ func breakdown(mean float64, gained readings) (parts []Part) {
 }
 
 // sum adds up the series of a family with labels.
-func (r readings) sum(family string) (sum float64) {
-	for name, v := range r {
-		if strings.HasPrefix(name, family+"{") {
-			sum += v
-		}
-	}
-	return sum
-}
+func (r readings) sum(family string) float64 { return process.SumSamples(r, family+"{") }
 
 func (r readings) requests() float64 { return r.sum("sluice_request_seconds_count") }
 

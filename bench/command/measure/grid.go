@@ -126,10 +126,7 @@ func flagValue(flags []string, name string) string {
 
 // median returns the median, minimum and maximum of a measure over the point's runs, or NaN without runs.
 func (p Point) median(of func(Run) float64) (mid, low, high float64) {
-	var v []float64
-	for _, r := range p.Runs {
-		v = append(v, of(r))
-	}
+	v := stats.Column(p.Runs, of)
 	if len(v) == 0 {
 		none := math.NaN()
 		return none, none, none

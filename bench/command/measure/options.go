@@ -114,11 +114,10 @@ func (o *options) check(f *flags.Set) error {
 		for _, name := range mailboxes.Names() {
 			startOnly = append(startOnly, "mailbox-"+name)
 		}
-		for _, name := range startOnly {
-			if f.Given(name) {
-				return fmt.Errorf("--%s applies to members that the benchmark starts, so it cannot be used with "+
-					"--endpoints", name)
-			}
+		name := firstGiven(f, startOnly)
+		if name != "" {
+			return fmt.Errorf("--%s applies to members that the benchmark starts, so it cannot be used with "+
+				"--endpoints", name)
 		}
 		if !f.Given("keys") {
 			o.spec.Keys = min(o.spec.Ops, runningKeysMax)

@@ -223,9 +223,7 @@ func (t *target) measure(ctx context.Context, w builtin.Workload, seed uint64) (
 		}}
 	}
 	after, err := t.read(ctx)
-	if errBefore != nil {
-		err = errBefore
-	}
+	err = cmp.Or(errBefore, err)
 	if err != nil && t.started == nil && ctx.Err() == nil {
 		t.unmetered = err
 		return r, nil

@@ -9,6 +9,7 @@ import (
 
 	"sluice/bench/report/chart"
 	"sluice/bench/report/term"
+	"sluice/bench/stats"
 )
 
 // verdict compares the points of a finished sweep with its baseline.
@@ -27,11 +28,7 @@ func newVerdict(r *SweepResults, s subject) verdict {
 		if p.Error != "" {
 			continue
 		}
-		var row []float64
-		for _, run := range p.Runs {
-			row = append(row, r.measures()[0].of(run))
-		}
-		v.measured, rates = append(v.measured, p), append(rates, row)
+		v.measured, rates = append(v.measured, p), append(rates, stats.Column(p.Runs, r.measures()[0].of))
 	}
 	v.baseline = slices.IndexFunc(v.measured, func(p *Point) bool { return matches(changes(r.Axes, *p), s.unchanged) })
 	if len(rates) > 0 {

@@ -90,13 +90,11 @@ func (m *member) sample() {
 	if m.down || m.crash != "" {
 		return
 	}
-	select {
-	case <-m.Exited():
+	if m.HasExited() {
 		if !m.removed.Load() {
 			m.crash = fmt.Sprintf("%s exited (%v)", m.Name, m.State())
 		}
 		return
-	default:
 	}
 	// Both reads fail and return zero if the process has just ended.
 	memory, _ := process.ReadMemory(m.PID())

@@ -31,7 +31,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"sluice/bench/command/flags"
@@ -190,12 +189,7 @@ func printTraceCounts(ctx context.Context, out *term.Writer, daemons []*process.
 		if err != nil {
 			return err
 		}
-		dropped := 0.0
-		for series, n := range metrics {
-			if strings.HasPrefix(series, "sluice_trace_dropped_total{") {
-				dropped += n
-			}
-		}
+		dropped := process.SumSamples(metrics, "sluice_trace_dropped_total{")
 		out.Linef("Since its last start, %s has exported %.0f traces and dropped %.0f.",
 			d.Name, metrics[`sluice_trace_requests_total{outcome="exported"}`], dropped)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -61,12 +60,8 @@ func startAfter(ctx context.Context, d *process.Daemon, wait time.Duration) (tim
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	err = launch.AwaitRevision(ctx, d, 1)
-	took, received := time.Since(began), 0.0
+	took := time.Since(began)
 	samples, errScrape := d.Scrape(ctx)
-	for name, bytes := range samples {
-		if strings.HasPrefix(name, "etcd_network_peer_received_bytes_total") {
-			received += bytes
-		}
-	}
+	received := process.SumSamples(samples, "etcd_network_peer_received_bytes_total")
 	return took, received, errors.Join(err, errScrape)
 }

@@ -78,11 +78,8 @@ func expireLeases(ctx context.Context, s *session, n int) error {
 	if err != nil {
 		return err
 	}
-	w, err := s.openWatch(ctx)
+	w, err := s.watchers(ctx, 1, func(int) *pb.WatchCreateRequest { return watchPrefix(prefix, 0) })
 	if err != nil {
-		return err
-	}
-	if _, err := w.create(watchPrefix(prefix, 0)); err != nil {
 		return err
 	}
 	err = loop.Parallel(ctx, 4*clients, n, func(ctx context.Context, i int) error {

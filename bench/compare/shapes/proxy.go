@@ -51,15 +51,9 @@ func resumeTogether(ctx context.Context, s *session, n int) error {
 	if err != nil {
 		return err
 	}
-	return s.measure(ctx, func() (int, error) {
-		w, err := s.watchers(ctx, n, func(i int) *pb.WatchCreateRequest {
-			return watchPrefix(prefix, int64(firstRevision+i))
-		})
-		if err != nil {
-			return 0, err
-		}
-		events := n*changes - n*(n-1)/2
-		return events, w.awaitEvents(events)
+	events := n*changes - n*(n-1)/2
+	return s.catchUp(ctx, n, events, func(i int) *pb.WatchCreateRequest {
+		return watchPrefix(prefix, int64(firstRevision+i))
 	})
 }
 

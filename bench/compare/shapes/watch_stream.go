@@ -18,10 +18,14 @@ type watchStream struct {
 // watchRequest returns the request for the i-th watcher.
 type watchRequest func(i int) *pb.WatchCreateRequest
 
-// openWatch opens a stream that ends with ctx.
-func (s *session) openWatch(ctx context.Context) (*watchStream, error) {
+// watchers opens a stream that ends with ctx, and creates n watchers, each after the previous one is confirmed.
+func (s *session) watchers(ctx context.Context, n int, request watchRequest) (*watchStream, error) {
 	stream, err := pb.NewWatchClient(s.ActiveConnection()).Watch(ctx, grpc.MaxCallRecvMsgSize(1<<30))
-	return &watchStream{stream: stream}, err
+	w := &watchStream{stream: stream}
+	for i := 0; i < n && err == nil; i++ {
+		_, err = w.create(request(i))
+	}
+	return w, err
 }
 
 // watchKey and watchPrefix start at revision, or at the next change if it is 0.
@@ -65,16 +69,6 @@ func (w *watchStream) create(r *pb.WatchCreateRequest) (id int64, err error) {
 		return 0, err
 	}
 	return resp.WatchId, expect("the watch's creation", resp.Created, true)
-}
-
-// createAll creates n watchers, each after the previous one is confirmed.
-func (w *watchStream) createAll(n int, request watchRequest) error {
-	for i := range n {
-		if _, err := w.create(request(i)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (w *watchStream) cancel(id int64) error {

@@ -26,15 +26,6 @@ func watchShapes() []shape {
 	}
 }
 
-// watchers opens a stream with n watchers.
-func (s *session) watchers(ctx context.Context, n int, request watchRequest) (*watchStream, error) {
-	w, err := s.openWatch(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return w, w.createAll(n, request)
-}
-
 func watchFirstKey(int) *pb.WatchCreateRequest { return watchKey(key(0), 0) }
 
 func idleWatchers(watch func(string, int64) *pb.WatchCreateRequest) func(context.Context, *session, int) error {
@@ -101,16 +92,21 @@ func progress(ctx context.Context, s *session, n int) error {
 	})
 }
 
-// resume measures watchers that start one after the other and receive one old event each.
-func (s *session) resume(ctx context.Context, request watchRequest) error {
-	n := scaled(1500, s.factor)
+// catchUp measures n watchers that start one after the other, until they have received so many old events in all.
+func (s *session) catchUp(ctx context.Context, n, events int, request watchRequest) error {
 	return s.measure(ctx, func() (int, error) {
 		w, err := s.watchers(ctx, n, request)
 		if err != nil {
 			return 0, err
 		}
-		return n, w.awaitEvents(n)
+		return events, w.awaitEvents(events)
 	})
+}
+
+// resume measures watchers that receive one old event each.
+func (s *session) resume(ctx context.Context, request watchRequest) error {
+	n := scaled(1500, s.factor)
+	return s.catchUp(ctx, n, n, request)
 }
 
 func resumeKeys(ctx context.Context, s *session, n int) error {
@@ -143,11 +139,5 @@ func replay(ctx context.Context, s *session, n int) error {
 	}
 	request := watchKey(key(0), firstRevision)
 	request.PrevKv = true
-	return s.measure(ctx, func() (int, error) {
-		w, err := s.watchers(ctx, 1, func(int) *pb.WatchCreateRequest { return request })
-		if err != nil {
-			return 0, err
-		}
-		return n, w.awaitEvents(n)
-	})
+	return s.catchUp(ctx, 1, n, func(int) *pb.WatchCreateRequest { return request })
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -19,9 +18,9 @@ const (
 
 // writeRecords adds the records that the transactions would create to the database of a stopped member without
 // keys. It returns the size of the database.
-func (s store) writeRecords(ctx context.Context, dataDir string) (size int64, err error) {
+func (s store) writeRecords(ctx context.Context, path string) (size int64, err error) {
 	options := &bolt.Options{NoFreelistSync: true, InitialMmapSize: int(s.databaseBytes())}
-	db, err := bolt.Open(filepath.Join(dataDir, "member", "snap", "db"), 0o600, options)
+	db, err := bolt.Open(path, 0o600, options)
 	if err != nil {
 		return 0, err
 	}

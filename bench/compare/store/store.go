@@ -34,13 +34,7 @@ func run(ctx context.Context, address string, load lean.Load) error {
 	if load.Calls == 0 {
 		return nil
 	}
-	conn, err := lean.Dial(ctx, address, nil, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }() // all calls have returned
-	_, err = conn.Run(ctx, load)
-	return err
+	return lean.Run(ctx, address, nil, load)
 }
 
 func (s store) grants() lean.Load {

@@ -98,7 +98,7 @@ func (t *trial) fill(ctx context.Context) error {
 	if err := t.member.Stop(); err != nil {
 		return err
 	}
-	size, err := t.writeRecords(ctx, t.member.Dir)
+	size, err := t.writeRecords(ctx, t.member.Database())
 	if err != nil {
 		return fmt.Errorf("write the database: %w", err)
 	}

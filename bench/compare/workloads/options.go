@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -86,16 +87,11 @@ func parseCompare(h host.Host, args []string) (compareOptions, error) {
 
 func (o *compareOptions) fillDefaults() {
 	few := o.quick && o.pairs == 0
-	or := func(v *int, full, quick int) {
-		if *v == 0 {
-			*v = full
-			if o.quick {
-				*v = quick
-			}
-		}
+	pairs, divide, duration := 7, 1, 3*time.Second
+	if o.quick {
+		pairs, divide, duration = 2, 5, 500*time.Millisecond
 	}
-	or(&o.pairs, 7, 2)
-	or(&o.settings.Divide, 1, 5)
+	o.pairs, o.settings.Divide = cmp.Or(o.pairs, pairs), cmp.Or(o.settings.Divide, divide)
 	o.pairsAlone = min(o.pairs, 3)
 	if few {
 		o.pairsAlone = 1
@@ -104,12 +100,7 @@ func (o *compareOptions) fillDefaults() {
 		// Memory is comparable only if both servers do the same work.
 		o.settings.Ops, o.settings.OpsPerClient, o.settings.Duration = 20_000, 2000, time.Minute
 	}
-	if o.settings.Duration == 0 {
-		o.settings.Duration = 3 * time.Second
-		if o.quick {
-			o.settings.Duration = 500 * time.Millisecond
-		}
-	}
+	o.settings.Duration = cmp.Or(o.settings.Duration, duration)
 }
 
 // selects reports whether a cell of a chosen family is to be run.

@@ -52,7 +52,7 @@ type apiServer struct {
 
 // prepareAPIServer opens the connections and watches, and creates the first objects.
 func prepareAPIServer(ctx context.Context, j *Job) error {
-	a := &apiServer{Job: j, values: string(noise(largeBytes))}
+	a := &apiServer{Job: j, values: string(Noise(largeBytes))}
 	for kind := range kinds {
 		c, err := j.session.Dial()
 		if err != nil {

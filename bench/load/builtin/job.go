@@ -85,7 +85,7 @@ type Job struct {
 // Prepare does everything that should not be measured: it opens the connections, writes the keys to be read, and
 // starts watches and leases. Canceling ctx interrupts the job.
 func (s *Session) Prepare(ctx context.Context, w Workload, spec Spec) (*Job, error) {
-	j := &Job{session: s, spec: spec, value: string(noise(spec.Size))}
+	j := &Job{session: s, spec: spec, value: string(Noise(spec.Size))}
 	j.running, j.stop = context.WithCancelCause(ctx)
 	err := s.warmUp(ctx)
 	s.written = s.written || err == nil

@@ -54,7 +54,7 @@ func Replay(r *recording.Recording) (Workload, error) {
 		Name: ReplayName, writeShare: float64(len(r.Writes)) / requests, recorded: r,
 		valueBytes: int(r.WrittenBytes)/max(len(r.Writes), 1) + 1,
 		prepare: func(ctx context.Context, j *Job) error {
-			return (&replay{Job: j, r: r, model: model, values: string(noise(r.ValueMax))}).prepare(ctx)
+			return (&replay{Job: j, r: r, model: model, values: string(Noise(r.ValueMax))}).prepare(ctx)
 		},
 	}, nil
 }

@@ -61,8 +61,8 @@ func (s *Session) key(collection string, n int) string {
 	return fmt.Sprintf("%s%s/namespace-%03d/thing-%08d", s.Prefix, collection, n%namespaces, n)
 }
 
-// noise returns n bytes that do not compress.
-func noise(n int) []byte {
+// Noise returns n bytes that do not compress.
+func Noise(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(b) // never fails
 	return b
@@ -73,7 +73,7 @@ func (s *Session) fill(ctx context.Context, collection string, spec Spec) error 
 	if s.revisions[collection] != nil {
 		return nil
 	}
-	value, revisions := string(noise(spec.Size)), make([]atomic.Int64, spec.Keys)
+	value, revisions := string(Noise(spec.Size)), make([]atomic.Int64, spec.Keys)
 	err := s.putAll(ctx, spec.Keys, func(n int) clientv3.Op { return clientv3.OpPut(s.key(collection, n), value) },
 		func(n int, revision int64) { revisions[n].Store(revision) })
 	if err != nil {

@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"sluice/bench/launch"
 	"sluice/bench/load/loop"
+	"sluice/bench/process"
 	"sluice/internal/sleep"
 )
 
@@ -54,17 +54,8 @@ func (t *trial) withoutLimits(work func() error) error {
 // rush sends the writes of so much time of the steady load, as fast as the members take them.
 func (t *trial) rush(ctx context.Context, schedules []schedule, length time.Duration) error {
 	var writes []request
-	earliest := func() *schedule {
-		first := &schedules[0]
-		for i := range schedules {
-			if schedules[i].due < first.due {
-				first = &schedules[i]
-			}
-		}
-		return first
-	}
-	for end := earliest().due + length; earliest().due < end; {
-		if q := earliest().next(&record{Phase: Steady(length)}); q.verb != Get {
+	for end := earliest(schedules).due + length; earliest(schedules).due < end; {
+		if q := earliest(schedules).next(&record{Phase: Steady(length)}); q.verb != Get {
 			writes = append(writes, q)
 		}
 	}
@@ -141,10 +132,8 @@ func (t *trial) returnMember(ctx context.Context) error {
 			return err
 		}
 		metrics, err := d.Scrape(ctx)
-		for name, count := range metrics {
-			if strings.HasPrefix(name, "etcd_network_snapshot_receive_success") && count > 0 {
-				return nil
-			}
+		if process.SumSamples(metrics, "etcd_network_snapshot_receive_success") > 0 {
+			return nil
 		}
 		return errors.Join(errors.New("the member caught up without a snapshot"), err)
 	}}})

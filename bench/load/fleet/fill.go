@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/bench/load/loop"
 	"sluice/internal/sleep"
 )
 
@@ -33,29 +34,21 @@ func (s *store) resize(ctx context.Context, m Model, done *atomic.Int64, observe
 		for len(s.objects[r]) < want {
 			s.objects[r] = append(s.objects[r], new(object))
 		}
-		batch, end := min(fillOpsMax, fillBytesMax/r.valueBytes()), max(have, want)
-		writing, stop := context.WithCancelCause(ctx)
-		var next atomic.Int64
-		next.Store(int64(min(have, want)))
-		var writers sync.WaitGroup
-		for range fillWriters {
-			writers.Go(func() {
-				f := filler{store: s, resource: r, keep: want, observe: observe}
-				for writing.Err() == nil {
-					from := int(next.Add(int64(batch))) - batch
-					if from >= end {
-						return
-					}
-					if err := f.write(writing, from, min(from+batch, end)); err != nil {
-						stop(fmt.Errorf("write the %s: %w", r, err))
-					}
-					done.Add(int64(min(batch, end-from)))
-				}
-			})
+		if have == want {
+			continue
 		}
-		writers.Wait()
-		err := context.Cause(writing)
-		stop(nil)
+		batch, first, end := min(fillOpsMax, fillBytesMax/r.valueBytes()), min(have, want), max(have, want)
+		fillers := slices.Repeat([]filler{{store: s, resource: r, keep: want, observe: observe}}, fillWriters)
+		plan := loop.Plan{InFlight: fillWriters, Calls: (end - first + batch - 1) / batch}
+		err := plan.Run(ctx, func(ctx context.Context, c loop.Call) error {
+			from := first + c.N*batch
+			err := fillers[c.Slot].write(ctx, from, min(from+batch, end))
+			if err != nil {
+				return fmt.Errorf("write the %s: %w", r, err)
+			}
+			done.Add(int64(min(batch, end-from)))
+			return nil
+		}, nil)
 		if err != nil {
 			return err
 		}
@@ -121,7 +114,7 @@ func (f *filler) transaction(first, end int) *pb.TxnRequest {
 // retry sends a transaction until it succeeds or fails for a lasting reason, and returns its revision.
 func (f *filler) retry(ctx context.Context, txn *pb.TxnRequest) (int64, error) {
 	for began := time.Now(); ; {
-		call, cancel := f.request(ctx)
+		call, cancel := f.session.Request(ctx)
 		resp, err := pb.NewKVClient(f.conn(0, f.resource)).Txn(call, txn, f.options...)
 		cancel()
 		if err == nil {

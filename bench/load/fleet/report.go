@@ -9,6 +9,7 @@ import (
 	"sluice/bench/report/chart"
 	htmlpage "sluice/bench/report/page"
 	"sluice/bench/report/term"
+	"sluice/bench/stats"
 )
 
 // stolenCoresMin is the stolen CPU time, per second of a phase, that the summary mentions.
@@ -168,15 +169,9 @@ func (r *Result) Draw(report *htmlpage.Page, label string) {
 	for _, p := range t.Phases {
 		timeline.Spans = append(timeline.Spans, chart.Span{Name: p.Name, From: p.Began, To: p.Began + p.Seconds})
 	}
-	for _, s := range t.Samples {
-		timeline.Seconds = append(timeline.Seconds, s.At)
-	}
+	timeline.Seconds = stats.Column(t.Samples, func(s Sample) float64 { return s.At })
 	series := func(name string, of func(Sample) float64) chart.Series {
-		s := chart.Series{Name: name}
-		for _, sample := range t.Samples {
-			s.Y = append(s.Y, of(sample))
-		}
-		return s
+		return chart.Series{Name: name, Y: stats.Column(t.Samples, of)}
 	}
 	add := func(title, unit string, mark float64, all ...chart.Series) {
 		timeline.Title, timeline.Unit, timeline.Limit, timeline.Series = label+title, unit, mark, all

@@ -97,12 +97,6 @@ func raise(v *atomic.Int64, to int64) {
 	}
 }
 
-// request returns the context of one write. An interrupt does not cancel it: a write that the client abandons could be
-// applied after the cleanup.
-func (s *store) request(ctx context.Context) (context.Context, context.CancelFunc) {
-	return s.session.Request(ctx)
-}
-
 // compact removes the history up to revision, and returns when the member has deleted it.
 func (s *store) compact(ctx context.Context, revision int64) error {
 	const timeout = 30 * time.Minute
@@ -126,7 +120,7 @@ type sender struct {
 }
 
 func (s *sender) send(ctx context.Context, q request) error {
-	ctx, cancel := s.request(ctx)
+	ctx, cancel := s.session.Request(ctx)
 	defer cancel()
 	conn := s.conn(q.apiServer, q.resource)
 	if q.verb == Create {

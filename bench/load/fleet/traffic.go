@@ -53,6 +53,17 @@ func (s *schedule) next(phase *record) request {
 	return q
 }
 
+// earliest returns the stream whose request is due first.
+func earliest(streams []schedule) *schedule {
+	first := &streams[0]
+	for i := range streams {
+		if streams[i].due < first.due {
+			first = &streams[i]
+		}
+	}
+	return first
+}
+
 // generate sends the model's requests until ctx ends, and then waits for those in flight. A request is due at a time
 // that does not depend on earlier responses. If abandon has ended too, requests that wait for a sender are dropped.
 func (t *trial) generate(ctx, abandon context.Context) {
@@ -75,12 +86,7 @@ type traffic struct {
 }
 
 func (m *traffic) Next() (time.Time, bool) {
-	m.earliest = &m.streams[0]
-	for i := range m.streams {
-		if m.streams[i].due < m.earliest.due {
-			m.earliest = &m.streams[i]
-		}
-	}
+	m.earliest = earliest(m.streams)
 	return time.Now().Add(m.earliest.due - m.trial.now()), true
 }
 

@@ -53,7 +53,6 @@ type Stream struct {
 	room     int64  // bytes that the server lets us send
 	consumed int64  // bytes received since the last window update
 	partial  []byte // of a message that came in pieces
-	passing  int    // bytes still to come of one that is not put together
 	seen     bool   // grpc-status was
 	status   StatusError
 }
@@ -61,7 +60,6 @@ type Stream struct {
 // Conn is one connection. It belongs to one goroutine.
 type Conn struct {
 	handler Handler
-	unread  bool // see Load
 	socket  net.Conn
 	out     []byte // frames to write
 	in      []byte
@@ -130,9 +128,6 @@ func (c *Conn) Handle(h Handler) { c.handler = h }
 
 // Close ends the connection and every call on it.
 func (c *Conn) Close() error { return c.socket.Close() }
-
-// Streams is how many calls are in progress.
-func (c *Conn) Streams() int { return len(c.streams) }
 
 // CanOpen says whether the server's limits allow one more call with a message of n bytes now.
 func (c *Conn) CanOpen(n int) bool {
@@ -213,9 +208,6 @@ func (c *Conn) Send(s *Stream, msg []byte, last bool) error {
 	}
 	return nil
 }
-
-// Buffered is how many bytes wait for a Flush.
-func (c *Conn) Buffered() int { return len(c.out) }
 
 // Flush writes everything added so far.
 func (c *Conn) Flush() error {

@@ -126,17 +126,6 @@ func (c *Conn) data(flags http2.Flags, id uint32, p []byte) error {
 // messages cuts what arrived on s into messages. One that lies in p as a whole is handed over in place.
 func (c *Conn) messages(s *Stream, p []byte) error {
 	for len(p) > 0 {
-		if s.passing > 0 {
-			n := min(s.passing, len(p))
-			p = p[n:]
-			if s.passing -= n; s.passing > 0 {
-				return nil
-			}
-			if err := c.handler.Message(s, nil); err != nil {
-				return err
-			}
-			continue
-		}
 		if len(s.partial) == 0 && len(p) >= prefixBytes {
 			n := int(binary.BigEndian.Uint32(p[1:]))
 			if p[0] != 0 {
@@ -157,11 +146,6 @@ func (c *Conn) messages(s *Stream, p []byte) error {
 		take := min(want-len(s.partial), len(p))
 		s.partial = append(s.partial, p[:take]...)
 		p = p[take:]
-		if c.unread && len(s.partial) == prefixBytes && binary.BigEndian.Uint32(s.partial[1:]) > 0 {
-			s.passing = int(binary.BigEndian.Uint32(s.partial[1:]))
-			s.partial = s.partial[:0]
-			continue
-		}
 		if len(s.partial) < want || want == prefixBytes && binary.BigEndian.Uint32(s.partial[1:]) > 0 {
 			continue
 		}
@@ -206,7 +190,7 @@ func (c *Conn) end(s *Stream) error {
 	case s.status.Code != 0:
 		e := s.status
 		err = &e
-	case len(s.partial) > 0 || s.passing > 0:
+	case len(s.partial) > 0:
 		err = &StatusError{Code: 13, Message: "the stream ended inside a message"}
 	}
 	if herr := c.handler.Ended(s, err); herr != nil {

@@ -147,8 +147,8 @@ func TestClosedLoop(t *testing.T) {
 			if err != nil || done != ops || answers != ops || tally.Latency.Count() != ops {
 				t.Errorf("%d done, %d answers, %d latencies, %v", done, answers, tally.Latency.Count(), err)
 			}
-			if c.Streams() != 0 {
-				t.Errorf("%d streams are left", c.Streams())
+			if len(c.streams) != 0 {
+				t.Errorf("%d streams are left", len(c.streams))
 			}
 		})
 	}
@@ -245,33 +245,6 @@ func TestLargeAndEmptyAnswers(t *testing.T) {
 				}})
 			if err != nil || done != 1 {
 				t.Errorf("an empty message: %d done, %v", done, err)
-			}
-		})
-	}
-}
-
-// What need not be looked at is counted, in pieces or in one, and the connection goes on behind it.
-func TestUnreadAnswers(t *testing.T) {
-	for name, dial := range serve(t) {
-		t.Run(name, func(t *testing.T) {
-			c := dial(t)
-			for limit := range int64(3) { // megabytes
-				pieces := 0
-				done, err := c.Run(t.Context(), Load{
-					Plan: loop.Plan{InFlight: 2, Calls: 4}, Unread: true,
-					Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
-						return get, append(dst, message(t, &pb.RangeRequest{Key: []byte("k"), Limit: limit})...)
-					},
-					Answer: func(_ int, msg []byte) error {
-						if msg == nil {
-							pieces++
-						}
-						return nil
-					},
-				})
-				if err != nil || done != 4 || limit > 0 && pieces != 4 {
-					t.Errorf("%d MB: %d done, %d in pieces, %v", limit, done, pieces, err)
-				}
 			}
 		})
 	}

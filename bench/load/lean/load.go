@@ -2,6 +2,7 @@ package lean
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
@@ -16,9 +17,6 @@ type Load struct {
 	Next func(slot int, due time.Time, dst []byte) (method string, msg []byte)
 	// Answer looks at an answer; nil if the status says enough. msg is valid during the call only.
 	Answer func(slot int, msg []byte) error
-	// Unread says that Answer is not to see answers that come in pieces, but gets nil for them: to put large ones
-	// together, which takes as much memory as the server's, would disturb the client's other connections.
-	Unread bool
 	// Tally, unless nil, counts the calls.
 	Tally *loop.Tally
 }
@@ -42,6 +40,17 @@ type run struct {
 	msg    []byte
 }
 
+// Run works off l on a connection of its own. The address and config are as for Dial.
+func Run(ctx context.Context, address string, config *tls.Config, l Load) error {
+	c, err := Dial(ctx, address, config, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // all calls have returned
+	_, err = c.Run(ctx, l)
+	return err
+}
+
 // Run works off l and returns how many calls were answered, all with status OK unless l is Tolerant: any other
 // ends it with an error. It ends early when ctx does.
 func (c *Conn) Run(ctx context.Context, l Load) (int, error) {
@@ -55,8 +64,8 @@ func (c *Conn) Run(ctx context.Context, l Load) (int, error) {
 		r.free = append(r.free, l.InFlight-1-slot)
 	}
 	before := c.handler
-	c.handler, c.unread = r, l.Unread
-	defer func() { c.handler, c.unread = before, false }()
+	c.handler = r
+	defer func() { c.handler = before }()
 	for {
 		next, err := r.begin()
 		if err != nil {
@@ -103,7 +112,7 @@ func (r *run) begin() (next time.Time, err error) {
 		r.answered[r.slot] = false
 		r.held = false
 		r.began++
-		if r.conn.Buffered() > readBytes {
+		if len(r.conn.out) > readBytes {
 			if err := r.conn.Flush(); err != nil {
 				return time.Time{}, err
 			}

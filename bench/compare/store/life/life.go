@@ -175,12 +175,12 @@ func (t *trial) fill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.data.write(ctx, database(t.member)); err != nil {
+	if err := t.data.write(ctx, t.member.Database()); err != nil {
 		return err
 	}
 	t.hash = <-hash
 	t.out.Linef("Wrote %.0f MB directly in %.0f s. The hash at revision %d must be %d.",
-		float64(fileBytes(t.member))/1e6, time.Since(began).Seconds(), t.data.last(), t.hash)
+		float64(t.member.DatabaseBytes())/1e6, time.Since(began).Seconds(), t.data.last(), t.hash)
 	return nil
 }
 

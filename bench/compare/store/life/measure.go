@@ -38,19 +38,19 @@ func (t *trial) measure(ctx context.Context, m measurement) error {
 		l.stop()
 		return err
 	}
-	r, kills, used := Row{Step: m.name, FileBytesBefore: fileBytes(t.member)}, t.kills(), newMeter()
+	r, kills, used := Row{Step: m.name, FileBytesBefore: t.member.DatabaseBytes()}, t.kills(), newMeter()
 	began := time.Now()
 	l.count()
 	r.Err = t.limited(ctx, func(ctx context.Context) error { return m.work(ctx, used) })
 	r.Time, r.Usage = time.Since(began), used.stop()
-	if exited(t.member) {
+	if t.member.HasExited() {
 		abandon() // the calls in flight could only time out
 	}
 	l.stop()
-	if r.Err == nil && m.name != "stop" && exited(t.member) { // the calls that waited can exhaust its memory
+	if r.Err == nil && m.name != "stop" && t.member.HasExited() { // the calls that waited can exhaust its memory
 		r.Err = launch.ExitError(t.member)
 	}
-	r.FileBytes, r.MemoryKills, r.FailedCalls = fileBytes(t.member), t.kills()-kills, l.writes.Failed+l.reads.Failed
+	r.FileBytes, r.MemoryKills, r.FailedCalls = t.member.DatabaseBytes(), t.kills()-kills, l.writes.Failed+l.reads.Failed
 	r.WriteP99, r.WriteMax = time.Duration(l.writes.Latency.Quantile(0.99)), time.Duration(l.writes.Latency.Quantile(1))
 	if r.FileBytesBefore == 0 { // a restore
 		r.FileBytesBefore = r.FileBytes

@@ -3,8 +3,6 @@ package life
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -13,26 +11,6 @@ import (
 	"sluice/bench/launch/machine"
 	"sluice/bench/process"
 )
-
-func database(d *process.Daemon) string { return filepath.Join(d.Dir, "member", "snap", "db") }
-
-// fileBytes returns the size of a member's database, or 0 if it has none.
-func fileBytes(d *process.Daemon) int64 {
-	info, err := os.Stat(database(d))
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
-
-func exited(d *process.Daemon) bool {
-	select {
-	case <-d.Exited():
-		return true
-	default:
-		return false
-	}
-}
 
 // start runs the member in a cgroup, and waits for its first linearizable read. m may be nil.
 func (t *trial) start(ctx context.Context, g machine.Cgroup, m *meter, flags ...string) error {
@@ -73,9 +51,9 @@ func (t *trial) prepare(ctx context.Context, s step) error {
 	switch {
 	case s.startsMember:
 		return nil
-	case !exited(t.member):
+	case !t.member.HasExited():
 		return launch.AwaitRevision(ctx, t.member, 1)
-	case fileBytes(t.member) == 0:
+	case t.member.DatabaseBytes() == 0:
 		return errors.New("the restore left no database")
 	}
 	began, g := time.Now(), t.current
@@ -95,12 +73,12 @@ func (t *trial) prepare(ctx context.Context, s step) error {
 func (t *trial) startWith(ctx context.Context, flags ...string) error {
 	return t.limited(ctx, func(ctx context.Context) error {
 		began := time.Now()
-		if !exited(t.member) {
+		if !t.member.HasExited() {
 			if err := t.stop(ctx); err != nil {
 				return err
 			}
 		}
-		if fileBytes(t.member) == 0 {
+		if t.member.DatabaseBytes() == 0 {
 			return errors.New("the restore left no database")
 		}
 		if err := t.start(ctx, t.current, nil, flags...); err != nil {

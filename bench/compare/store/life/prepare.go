@@ -20,16 +20,11 @@ const paddingEntries = 30_000
 // PadLog fills a member's log, so that a new member must receive a snapshot: the log does not hold the keys of a direct
 // fill. It sends deletes that match no key, each of which adds an entry but no revision.
 func PadLog(ctx context.Context, d *process.Daemon) error {
-	conn, err := lean.Dial(ctx, launch.Address(d), nil, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }() // all calls have returned
 	next := func(_ int, _ time.Time, dst []byte) (string, []byte) {
 		return "/etcdserverpb.KV/DeleteRange", wire.AppendBytesField(dst, 1, []byte("absent"))
 	}
-	_, err = conn.Run(ctx, lean.Load{Plan: loop.Plan{InFlight: 256, Calls: paddingEntries}, Next: next})
-	return err
+	load := lean.Load{Plan: loop.Plan{InFlight: 256, Calls: paddingEntries}, Next: next}
+	return lean.Run(ctx, launch.Address(d), nil, load)
 }
 
 // CheckDisk fails if the file system of dir has fewer than the needed bytes free.

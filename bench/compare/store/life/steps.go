@@ -121,7 +121,7 @@ func (t *trial) join(ctx context.Context) error {
 	})
 	u := learner.stop()
 	t.notef("that is the leader; the learner: CPU %.2f s, read %.0f MB, anon. %d MiB, file %.0f MB",
-		u.CPU.Seconds(), float64(u.ReadBytes)/1e6, u.AnonymousBytesMax>>20, float64(fileBytes(t.learner))/1e6)
+		u.CPU.Seconds(), float64(u.ReadBytes)/1e6, u.AnonymousBytesMax>>20, float64(t.learner.DatabaseBytes())/1e6)
 	return err
 }
 
@@ -133,7 +133,7 @@ func (t *trial) removeLearner(ctx context.Context) (err error) {
 	}
 	d.Kill()
 	d.RemoveSocket()
-	if !exited(t.member) {
+	if !t.member.HasExited() {
 		err = t.limited(ctx, func(ctx context.Context) error { return t.cluster.Remove(ctx, d) })
 	}
 	t.learner, t.cluster.Members = nil, t.cluster.Members[:1]

@@ -92,14 +92,7 @@ func Metrics() []Metric {
 
 // Inverse says that the metric's ratio is the reference's value to ours, so that more is better: what an
 // operation costs the server. The others are ours to the reference's.
-func (m Metric) Inverse() bool {
-	switch m {
-	case CPU, Allocs, Bytes:
-		return true
-	default:
-		return false
-	}
-}
+func (m Metric) Inverse() bool { return m == CPU || m == Allocs || m == Bytes }
 
 // More says that the more of the metric's ratio, the better.
 func (m Metric) More() bool { return m == Rate || m.Inverse() }

@@ -3,7 +3,6 @@ package workload
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -18,10 +17,10 @@ const clusterMembers = 3
 // beginCluster starts the members of a new cluster and fills it. Its leader is called until aim says otherwise.
 func (m *Member) beginCluster(ctx context.Context) error {
 	c, err := launch.Start(ctx, launch.Config{
-		Program: m.program.Path, Count: m.size, Flags: m.program.Flags, Env: m.program.Env,
-		Parent: m.dir, Prefix: "cluster-", RTT: m.rtt,
+		Program: m.program.Path, Count: m.group.Members, Flags: m.program.Flags, Env: m.program.Env,
+		Parent: m.dir, Prefix: "cluster-", RTT: m.group.RTT,
 	}, func(c *launch.Cluster) error {
-		if !m.secure {
+		if m.group.Security == Plain {
 			return nil
 		}
 		return process.RequireCertificates(c.Cluster, filepath.Join(c.Dir, "certificates"))
@@ -31,17 +30,6 @@ func (m *Member) beginCluster(ctx context.Context) error {
 	}
 	m.cluster, m.daemon = c.Cluster, c.FirstLeader
 	return m.filled(ctx)
-}
-
-// resetCluster begins anew with a cluster of the same size.
-func (m *Member) resetCluster(ctx context.Context) error {
-	m.cluster.Kill()
-	for _, d := range m.cluster.Members {
-		if err := os.RemoveAll(d.Dir); err != nil {
-			return fmt.Errorf("reset %s: %w", m.Name, err)
-		}
-	}
-	return m.beginCluster(ctx)
 }
 
 // leader waits until a member says that it leads, at most 30 s.

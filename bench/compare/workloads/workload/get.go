@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"sluice/bench/load/builtin"
 	"sluice/bench/load/lean"
 	"sluice/bench/load/loop"
 
@@ -48,7 +49,7 @@ func gets(s Settings) Family {
 		stockGetTraffic(8, 64, keys, true).cell(s, "serializable get", "get", CPU, Allocs).long(),
 		getTraffic(8, 64, keys, true).cell(s, "serializable get", "get", CPU, Allocs),
 		getTraffic(100, 1000, keys, false).cell(s, "linearizable get", "get", CPU),
-		many.amongWatches(s, s.Size(2000)).cell("linearizable get", "get", CPU, Allocs),
+		many.cellAmongWatches(s, s.Size(2000), "linearizable get", "get", CPU, Allocs),
 		reference.cell(many, "linearizable get at 40 % of etcd's rate", 0.4),
 		reference.cell(many, "linearizable get at 70 % of etcd's rate", 0.7),
 	}}}}
@@ -56,7 +57,7 @@ func gets(s Settings) Family {
 
 // mixedTraffic reads, and writes once in so many calls.
 func mixedTraffic(conns, clients, keys, size, onePutIn int) traffic {
-	value := noise(size)
+	value := builtin.Noise(size)
 	return traffic{conns: conns, clients: clients, lean: func(_ int, g *rand.Rand) caller {
 		var key []byte
 		return calls(func(_ time.Time, dst []byte) (string, []byte) {
@@ -72,13 +73,8 @@ func mixedTraffic(conns, clients, keys, size, onePutIn int) traffic {
 // listLoop lists a range again and again until ctx ends.
 func listLoop(q rangeQuery) func(ctx context.Context, m *Member) error {
 	return func(ctx context.Context, m *Member) error {
-		conns, err := m.lean(ctx, 1, nil)
-		if err != nil {
-			return ended(ctx, err)
-		}
-		defer closeAll(conns)
 		plan := loop.Plan{InFlight: 1}
-		_, err = conns[0].Run(ctx, lean.Load{Plan: plan, Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
+		err := m.send(ctx, lean.Load{Plan: plan, Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
 			return methodRange, q.append(dst)
 		}})
 		return ended(ctx, err)

@@ -27,7 +27,7 @@ func kubernetesMix(ctx context.Context, m *Member, spec builtin.Spec) (Sample, e
 	if err != nil {
 		return nil, err
 	}
-	conns, err := m.stockOf(m.daemons(), 3*clusterMembers)
+	conns, err := m.stockOf(m.cluster.Members, 3*clusterMembers)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 	"sluice/internal/sleep"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 )
 
 // leaseID numbers leases from 1; set by the client, so that no answer has to be remembered.
@@ -18,7 +20,7 @@ func leaseID(n int) int64 { return int64(n) + 1 }
 
 // grant makes n leases over one connection; with keys, each has one attached.
 func grant(ctx context.Context, m *Member, n int, ttl int64, keys bool) error {
-	conns, err := m.lean(ctx, 1, nil)
+	conns, err := m.lean(ctx, 1)
 	if err != nil {
 		return err
 	}
@@ -114,7 +116,7 @@ func (r *renewing) Ended(_ *lean.Stream, err error) error {
 // keepAlive renews random leases over many streams, burst at a time on each.
 func keepAlive(s Settings, leases, connections, streams, burst int) Cell {
 	run := func(ctx context.Context, m *Member) (Sample, error) {
-		conns, err := m.lean(ctx, connections, nil)
+		conns, err := m.lean(ctx, connections)
 		if err != nil {
 			return nil, err
 		}
@@ -166,7 +168,7 @@ func expiry(s Settings, leases int) Cell {
 		if err := sleep.OrError(ctx, time.Until(began.Add(life))); err != nil {
 			return nil, err
 		}
-		conns, err := m.lean(ctx, puts.conns, nil)
+		conns, err := m.lean(ctx, puts.conns)
 		if err != nil {
 			return nil, err
 		}
@@ -175,18 +177,15 @@ func expiry(s Settings, leases int) Cell {
 		sample, err := m.measure(ctx, func() (Work, error) {
 			writing := s
 			writing.Duration, writing.Ops = max(s.Duration, 2*time.Second), 0
-			written := make(chan error, 1)
-			work := Work{}
-			go func() {
-				var err error
+			var writer errgroup.Group
+			var work Work
+			writer.Go(func() (err error) {
 				work, err = puts.driveLean(ctx, writing, conns)
-				written <- err
-			}()
+				return err
+			})
 			var err error
 			gone, err = awaitGone(ctx, clients[0])
-			if werr := <-written; err == nil {
-				err = werr
-			}
+			err = cmp.Or(err, writer.Wait())
 			return Work{Ops: leases, Latency: work.Latency}, err
 		})
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"sluice/bench/load/builtin"
 )
 
 // listTraffic repeats one range and checks how many keys the answers have in all.
@@ -111,7 +113,7 @@ func stockListTraffic(q rangeQuery, stream bool) traffic {
 
 // putsBeside writes keys behind those that are listed, at a rate, until ctx ends.
 func putsBeside(s Settings, rate float64, first int) func(ctx context.Context, m *Member) error {
-	value := noise(1024)
+	value := builtin.Noise(1024)
 	t := traffic{conns: 1, rate: rate, lean: func(_ int, g *rand.Rand) caller {
 		var key []byte
 		return calls(func(_ time.Time, dst []byte) (string, []byte) {
@@ -121,7 +123,7 @@ func putsBeside(s Settings, rate float64, first int) func(ctx context.Context, m
 	}}
 	s.Duration, s.Ops = time.Hour, 0
 	return func(ctx context.Context, m *Member) error {
-		conns, err := m.lean(ctx, 1, nil)
+		conns, err := m.lean(ctx, 1)
 		if err != nil {
 			return ended(ctx, err)
 		}

@@ -25,18 +25,18 @@ const zeroedBytes = "sluice_wal_zeroed_bytes_total"
 // measure runs do and returns what it cost the member, all daemons of a cluster together, per operation.
 func (m *Member) measure(ctx context.Context, do func() (Work, error)) (Sample, error) {
 	// Scraped twice, to know what a scrape itself allocates.
-	first, err := scrapeAll(ctx, m.daemons())
+	first, err := scrapeAll(ctx, m.cluster.Members)
 	if err != nil {
 		return nil, err
 	}
-	second, err := scrapeAll(ctx, m.daemons())
+	second, err := scrapeAll(ctx, m.cluster.Members)
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range m.daemons() {
+	for _, d := range m.cluster.Members {
 		process.ResetPeak(d.PID())
 	}
-	before, err := readAll(m.daemons())
+	before, err := readAll(m.cluster.Members)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +46,11 @@ func (m *Member) measure(ctx context.Context, do func() (Work, error)) (Sample, 
 	if err != nil {
 		return nil, err
 	}
-	after, err := readAll(m.daemons())
+	after, err := readAll(m.cluster.Members)
 	if err != nil {
 		return nil, err
 	}
-	last, err := scrapeAll(ctx, m.daemons())
+	last, err := scrapeAll(ctx, m.cluster.Members)
 	if err != nil {
 		return nil, err
 	}
@@ -94,15 +94,8 @@ type usage struct {
 	peak, resident int64 // bytes
 }
 
-// plus is what two groups of processes have used together. Peaks need not have been at the same time.
-func (u usage) plus(o usage) usage {
-	return usage{
-		cpu: u.cpu + o.cpu, client: u.client + o.client, reads: u.reads + o.reads, writes: u.writes + o.writes,
-		disk: u.disk + o.disk, switches: u.switches + o.switches, peak: u.peak + o.peak, resident: u.resident + o.resident,
-	}
-}
-
-// readAll reads what the daemons have used together, and what this process has.
+// readAll reads what the daemons have used together, and what this process has. Their peaks need not have been at the
+// same time.
 func readAll(daemons []*process.Daemon) (usage, error) {
 	var self unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &self); err != nil {
@@ -110,58 +103,39 @@ func readAll(daemons []*process.Daemon) (usage, error) {
 	}
 	sum := usage{client: time.Duration(self.Utime.Nano() + self.Stime.Nano())}
 	for _, d := range daemons {
-		u, err := readProcess(d.PID())
+		cpu, err := process.CPUTime(d.PID())
 		if err != nil {
 			return usage{}, err
 		}
-		sum = sum.plus(u)
+		io, ioErr := process.ReadIO(d.PID())
+		memory, memoryErr := process.ReadMemory(d.PID())
+		switches, switchesErr := process.Switches(d.PID())
+		err = cmp.Or(ioErr, memoryErr, switchesErr)
+		if err != nil {
+			return usage{}, fmt.Errorf("read the server's counters: %w", err)
+		}
+		sum.cpu += cpu
+		sum.reads += int64(io.SyscR)
+		sum.writes += int64(io.SyscW)
+		sum.disk += int64(io.WriteBytes)
+		sum.switches += switches
+		sum.peak += memory.Peak
+		sum.resident += memory.Resident
 	}
 	return sum, nil
 }
 
-func readProcess(pid int) (usage, error) {
-	var u usage
-	var err error
-	if u.cpu, err = ProcessCPU(pid); err != nil {
-		return u, err
-	}
-	io, ioErr := process.ReadIO(pid)
-	memory, memoryErr := process.ReadMemory(pid)
-	u.reads, u.writes, u.disk = int64(io.SyscR), int64(io.SyscW), int64(io.WriteBytes)
-	u.peak, u.resident = memory.Peak, memory.Resident
-	u.switches, err = process.Switches(pid)
-	if err = cmp.Or(ioErr, memoryErr, err); err != nil {
-		return u, fmt.Errorf("read the server's counters: %w", err)
-	}
-	return u, nil
-}
-
-// ProcessCPU reads the CPU clock of a process.
-func ProcessCPU(pid int) (time.Duration, error) { return process.CPUTime(pid) }
-
-// Readings are the samples of one scrape, by name and labels.
-type Readings map[string]float64
-
-// plus adds up the samples of both by name; what only one of them has is taken over.
-func (r Readings) plus(o Readings) Readings {
-	sum := Readings{}
-	for _, some := range []Readings{r, o} {
-		for name, v := range some {
-			sum[name] += v
-		}
-	}
-	return sum
-}
-
 // scrapeAll reads the metrics of all daemons, added up.
-func scrapeAll(ctx context.Context, daemons []*process.Daemon) (Readings, error) {
-	sum := Readings{}
+func scrapeAll(ctx context.Context, daemons []*process.Daemon) (map[string]float64, error) {
+	sum := map[string]float64{}
 	for _, d := range daemons {
 		r, err := d.Scrape(ctx)
 		if err != nil {
 			return nil, err
 		}
-		sum = sum.plus(r)
+		for name, v := range r {
+			sum[name] += v
+		}
 	}
 	return sum, nil
 }

@@ -4,11 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"time"
 
 	"sluice/bench/launch"
 	"sluice/bench/load/lean"
@@ -39,48 +38,51 @@ type Program struct {
 
 // Member is a running daemon of one kind, alone in its cluster, or a cluster of such daemons.
 type Member struct {
-	Name   string
-	daemon *process.Daemon // that is called; of a cluster see aim
-	dir    string
-	fill   func(ctx context.Context, m *Member) error
-
-	cluster *process.Cluster // nil for one alone
-	program Program          // of a cluster's members
-	size    int              // of the cluster at its beginning
-	secure  bool             // a cluster has mutual TLS on both ports
-	rtt     time.Duration    // between a cluster's members
+	Name    string
+	daemon  *process.Daemon // that is called; of a cluster see aim
+	dir     string
+	group   Group
+	program Program
+	cluster *process.Cluster // all daemons, also of one alone
 }
 
 // Start runs a fresh member for the group below dir and fills it.
 func Start(ctx context.Context, p Program, dir string, g Group) (*Member, error) {
-	s := g.Security
 	dir, err := os.MkdirTemp(dir, p.Name+"-")
 	if err != nil {
 		return nil, fmt.Errorf("make a data directory: %w", err)
 	}
-	m := &Member{Name: p.Name, dir: dir, fill: g.Fill}
-	if g.Members > 1 {
-		m.program, m.size, m.secure, m.rtt = p, g.Members, s != Plain, g.RTT
-		if err := m.beginCluster(ctx); err != nil {
-			m.Close()
-			return nil, err
-		}
-		return m, nil
+	m := &Member{Name: p.Name, dir: dir, group: g, program: p, cluster: &process.Cluster{}}
+	if g.Members <= 1 {
+		err = m.describeAlone(ctx)
 	}
+	if err == nil {
+		err = m.begin(ctx)
+	}
+	if err != nil {
+		m.Close()
+		return nil, err
+	}
+	return m, nil
+}
+
+// describeAlone sets up the one daemon, which keeps its ports and certificates from one start to the next.
+func (m *Member) describeAlone(ctx context.Context) (err error) {
+	p, s, dir := m.program, m.group.Security, m.dir
 	flags := p.Flags
 	var config *tls.Config
 	if s != Plain {
 		var more []string
 		if config, more, err = process.Certify(filepath.Join(dir, "certificates"), s == MutualTLS); err != nil {
-			return nil, err
+			return err
 		}
-		flags = append(append([]string{}, flags...), more...)
+		flags = slices.Concat(flags, more)
 	}
 	c, err := launch.New(launch.Config{Program: p.Path, Count: 1, Flags: flags, Env: p.Env, Dir: dir})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	m.daemon = c.Members[0]
+	m.cluster, m.daemon = c.Cluster, c.Members[0]
 	m.daemon.TLS = config
 	if s != Plain {
 		m.daemon.Client = strings.Replace(m.daemon.Client, "http:", "https:", 1)
@@ -90,19 +92,16 @@ func Start(ctx context.Context, p Program, dir string, g Group) (*Member, error)
 			m.daemon.Pages = pages
 		}
 	}
-	if g.Delay > 0 {
-		if err := m.daemon.DelaySyncs(ctx, g.Delay); err != nil {
-			return nil, err
-		}
+	if m.group.Delay > 0 {
+		return m.daemon.DelaySyncs(ctx, m.group.Delay)
 	}
-	if err := m.begin(ctx); err != nil {
-		m.Close()
-		return nil, err
-	}
-	return m, nil
+	return nil
 }
 
 func (m *Member) begin(ctx context.Context) error {
+	if m.group.Members > 1 {
+		return m.beginCluster(ctx)
+	}
 	if err := m.daemon.Start(ctx); err != nil {
 		return err
 	}
@@ -114,10 +113,10 @@ func (m *Member) begin(ctx context.Context) error {
 
 // filled writes the group's data.
 func (m *Member) filled(ctx context.Context) error {
-	if m.fill == nil {
+	if m.group.Fill == nil {
 		return nil
 	}
-	if err := m.fill(ctx, m); err != nil {
+	if err := m.group.Fill(ctx, m); err != nil {
 		return fmt.Errorf("fill %s: %w", m.Name, err)
 	}
 	return nil
@@ -125,46 +124,30 @@ func (m *Member) filled(ctx context.Context) error {
 
 // Reset starts the member anew, without data but what fill writes.
 func (m *Member) Reset(ctx context.Context) error {
-	if m.size > 1 {
-		return m.resetCluster(ctx)
-	}
-	m.daemon.Kill()
-	if err := os.RemoveAll(m.daemon.Dir); err != nil {
-		return fmt.Errorf("reset %s: %w", m.Name, err)
+	m.cluster.Kill()
+	for _, d := range m.cluster.Members {
+		err := os.RemoveAll(d.Dir)
+		if err != nil {
+			return fmt.Errorf("reset %s: %w", m.Name, err)
+		}
 	}
 	return m.begin(ctx)
 }
 
 // Close kills the member and removes its data.
 func (m *Member) Close() {
-	for _, d := range m.daemons() {
-		d.Kill()
+	m.cluster.Kill()
+	for _, d := range m.cluster.Members {
 		d.RemoveSocket()
-	}
-	if m.cluster != nil {
-		m.cluster.Kill() // closes the links
 	}
 	os.RemoveAll(m.dir)
 }
 
-// daemons are all processes of the member.
-func (m *Member) daemons() []*process.Daemon {
-	if m.cluster != nil {
-		return m.cluster.Members
-	}
-	if m.daemon == nil {
-		return nil
-	}
-	return []*process.Daemon{m.daemon}
-}
-
 // Gone says whether a process of the member has ended by itself, and what it wrote last.
 func (m *Member) Gone() (gone bool, log string) {
-	for _, d := range m.daemons() {
-		select {
-		case <-d.Exited():
+	for _, d := range m.cluster.Members {
+		if d.HasExited() {
 			return true, d.Log()
-		default:
 		}
 	}
 	return false, ""
@@ -172,35 +155,22 @@ func (m *Member) Gone() (gone bool, log string) {
 
 // Profile has the profiler watch all processes of the member until the returned function is called.
 func (m *Member) Profile(ctx context.Context, p *process.Profiler) (end func() error) {
-	return p.Begin(ctx, m.daemons()...)
+	return p.Begin(ctx, m.cluster.Members...)
 }
 
 // DatabaseBytes is the size of the member's database file.
-func (m *Member) DatabaseBytes() int64 {
-	info, err := os.Stat(filepath.Join(m.daemon.Dir, "member", "snap", "db"))
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
+func (m *Member) DatabaseBytes() int64 { return m.daemon.DatabaseBytes() }
 
-func (m *Member) address() (string, error) {
-	u, err := url.Parse(m.daemon.Client)
-	if err != nil {
-		return "", fmt.Errorf("address of %s: %w", m.Name, err)
-	}
-	return u.Host, nil
+// send works off a load on a lean connection of its own.
+func (m *Member) send(ctx context.Context, l lean.Load) error {
+	return lean.Run(ctx, launch.Address(m.daemon), m.daemon.TLS, l)
 }
 
 // lean opens n lean connections.
-func (m *Member) lean(ctx context.Context, n int, h lean.Handler) ([]*lean.Conn, error) {
-	address, err := m.address()
-	if err != nil {
-		return nil, err
-	}
+func (m *Member) lean(ctx context.Context, n int) ([]*lean.Conn, error) {
 	var conns []*lean.Conn
 	for range n {
-		c, err := lean.Dial(ctx, address, m.daemon.TLS, h)
+		c, err := lean.Dial(ctx, launch.Address(m.daemon), m.daemon.TLS, nil)
 		if err != nil {
 			closeAll(conns)
 			return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"sluice/bench/process"
 	"sluice/internal/sleep"
 )
 
@@ -17,7 +18,7 @@ func (m *Member) resident(ctx context.Context) (int64, error) {
 	if err := sleep.OrError(ctx, settle); err != nil {
 		return 0, err
 	}
-	u, err := readProcess(m.daemon.PID())
+	u, err := readAll([]*process.Daemon{m.daemon})
 	return u.resident, err
 }
 
@@ -77,11 +78,11 @@ func memory(s Settings) Family {
 	keys, conns, streams, watchers := s.Size(300_000), s.Size(5_000), s.Size(10_000), s.Size(200_000)
 	nothing := func(context.Context, *Member) (func(), error) { return func() {}, nil }
 	written := func(ctx context.Context, m *Member) (func(), error) {
-		return func() {}, fill(ctx, m, 0, keys, 256)
+		return func() {}, filled(keys, 256)(ctx, m)
 	}
 	// Each connection has made a call, as a client's would have.
 	connected := func(ctx context.Context, m *Member) (func(), error) {
-		all, err := m.lean(ctx, conns, nil)
+		all, err := m.lean(ctx, conns)
 		if err != nil {
 			return nil, err
 		}

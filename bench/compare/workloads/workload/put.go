@@ -7,13 +7,15 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/load/builtin"
 )
 
 const keySpace = 100_000
 
 // putTraffic writes random keys of a space.
 func putTraffic(conns, clients, keys, size int) traffic {
-	value := noise(size)
+	value := builtin.Noise(size)
 	return traffic{conns: conns, clients: clients, lean: func(_ int, g *rand.Rand) caller {
 		var key []byte
 		return calls(func(_ time.Time, dst []byte) (string, []byte) {
@@ -24,7 +26,7 @@ func putTraffic(conns, clients, keys, size int) traffic {
 }
 
 func stockPutTraffic(conns, clients, keys, size int) traffic {
-	value := string(noise(size))
+	value := string(builtin.Noise(size))
 	call := func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error {
 		_, err := c.Put(ctx, key(g.IntN(keys)), value)
 		return err
@@ -60,7 +62,7 @@ func puts(s Settings) Family {
 		putTraffic(8, 64, keys, 1024).cell(s, "put 1 KB", "put", CPU, Rate),
 		stockPutTraffic(100, 1000, keys, 256).cell(s, "put 256 B", "put", CPU, Rate).long(),
 		putTraffic(100, 1000, keys, 256).cell(s, "put 256 B", "put", CPU, Rate),
-		putTraffic(8, 64, keys, 256).amongWatches(s, s.Size(2000)).cell("put 256 B", "put", CPU, Allocs),
+		putTraffic(8, 64, keys, 256).cellAmongWatches(s, s.Size(2000), "put 256 B", "put", CPU, Allocs),
 	}}}}
 }
 

@@ -2,7 +2,6 @@ package workload
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -16,7 +15,6 @@ const (
 	methodTxn         = "/etcdserverpb.KV/Txn"
 	methodWatch       = "/etcdserverpb.Watch/Watch"
 	methodKeepAlive   = "/etcdserverpb.Lease/LeaseKeepAlive"
-	methodSnapshot    = "/etcdserverpb.Maintenance/Snapshot"
 	methodGrant       = "/etcdserverpb.Lease/LeaseGrant"
 )
 
@@ -41,20 +39,6 @@ func appendPadded(dst []byte, n, width int) []byte {
 	return append(dst, text...)
 }
 
-// prefixEnd is the end of the range of all keys that begin with p.
-func prefixEnd(p string) string {
-	b := []byte(p)
-	b[len(b)-1]++
-	return string(b)
-}
-
-// noise returns n bytes that do not compress.
-func noise(n int) []byte {
-	b := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{1}).Read(b) // never fails
-	return b
-}
-
 func appendBytes(dst []byte, field protowire.Number, v []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(dst, field, protowire.BytesType), v)
 }
@@ -74,12 +58,11 @@ func appendPut(dst, key, value []byte, lease int64) []byte {
 
 // rangeQuery is a RangeRequest.
 type rangeQuery struct {
-	key, end     string
-	limit        int
-	revision     int64
-	serializable bool
-	keysOnly     bool
-	countOnly    bool
+	key, end  string
+	limit     int
+	revision  int64
+	keysOnly  bool
+	countOnly bool
 }
 
 func (q rangeQuery) append(dst []byte) []byte {
@@ -88,7 +71,7 @@ func (q rangeQuery) append(dst []byte) []byte {
 		dst = appendBytes(dst, 2, []byte(q.end))
 	}
 	for field, v := range [...]int64{
-		3: int64(q.limit), 4: q.revision, 7: one(q.serializable), 8: one(q.keysOnly), 9: one(q.countOnly),
+		3: int64(q.limit), 4: q.revision, 8: one(q.keysOnly), 9: one(q.countOnly),
 	} {
 		if v != 0 {
 			dst = appendInt(dst, protowire.Number(field), v)

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"sluice/bench/load/builtin"
 	"sluice/bench/load/lean"
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
@@ -59,7 +60,7 @@ func (t traffic) sample(ctx context.Context, m *Member, s Settings) (Sample, err
 	if t.stock != nil {
 		daemons := []*process.Daemon{m.daemon}
 		if t.spread {
-			daemons = m.daemons()
+			daemons = m.cluster.Members
 		}
 		clients, err := m.stockOf(daemons, t.conns)
 		if err != nil {
@@ -68,7 +69,7 @@ func (t traffic) sample(ctx context.Context, m *Member, s Settings) (Sample, err
 		defer closeAll(clients)
 		do = func() (Work, error) { return t.driveStock(ctx, s, clients) }
 	} else {
-		conns, err := m.lean(ctx, t.conns, nil)
+		conns, err := m.lean(ctx, t.conns)
 		if err != nil {
 			return nil, err
 		}
@@ -145,35 +146,23 @@ type calls func(due time.Time, dst []byte) (string, []byte)
 func (c calls) next(_ int, due time.Time, dst []byte) (string, []byte) { return c(due, dst) }
 func (c calls) answer(int, []byte) error                               { return nil }
 
-// fill writes keys first to first+n-1, many in a transaction, many of those under way.
-func fill(ctx context.Context, m *Member, first, n, size int) error {
-	return fillIn(ctx, m, first, n, size, min(100, 40<<10/(size+64))) // within a stream's window
-}
-
-// fillIn is fill with so many keys in a transaction.
-func fillIn(ctx context.Context, m *Member, first, n, size, batch int) error {
-	value := noise(size)
-	conns, err := m.lean(ctx, 1, nil)
-	if err != nil {
-		return err
-	}
-	defer closeAll(conns)
-	at := first
-	_, err = conns[0].Run(ctx, lean.Load{
-		Plan: loop.Plan{InFlight: 16, Calls: (n + batch - 1) / batch},
-		Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
-			count := min(batch, first+n-at)
-			at += count
-			return methodTxn, appendPuts(dst, at-count, count, value)
-		},
-	})
-	if err != nil {
-		return fmt.Errorf("write %d keys: %w", n, err)
-	}
-	return nil
-}
-
-// filled returns a Group's Fill that writes n keys with values of size bytes.
+// filled returns a Group's Fill that writes n keys with values of size bytes: many in a transaction, and many of those
+// under way.
 func filled(n, size int) func(context.Context, *Member) error {
-	return func(ctx context.Context, m *Member) error { return fill(ctx, m, 0, n, size) }
+	batch := min(100, 40<<10/(size+64)) // within a stream's window
+	return func(ctx context.Context, m *Member) error {
+		value, at := builtin.Noise(size), 0
+		err := m.send(ctx, lean.Load{
+			Plan: loop.Plan{InFlight: 16, Calls: (n + batch - 1) / batch},
+			Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
+				count := min(batch, n-at)
+				at += count
+				return methodTxn, appendPuts(dst, at-count, count, value)
+			},
+		})
+		if err != nil {
+			return fmt.Errorf("write %d keys: %w", n, err)
+		}
+		return nil
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/load/builtin"
 )
 
 // guarded updates keys as Kubernetes does: each call in flight owns some keys, so that every transaction
@@ -25,7 +27,7 @@ type guarded struct {
 func guardedTraffic(conns, clients, keys, size int) traffic {
 	slots := (clients + conns - 1) / conns
 	each := max(1, keys/(slots*conns))
-	value := noise(size)
+	value := builtin.Noise(size)
 	return traffic{conns: conns, clients: clients, lean: func(n int, g *rand.Rand) caller {
 		c := &guarded{g: g, conn: n, slots: slots, keys: each, value: value, chosen: make([]int, slots)}
 		for range slots {
@@ -62,7 +64,7 @@ func (c *guarded) answer(slot int, msg []byte) error {
 
 // stockGuardedTraffic reads a random key and updates it as of what was read: two calls are one operation.
 func stockGuardedTraffic(conns, clients, keys, size int) traffic {
-	value := string(noise(size))
+	value := string(builtin.Noise(size))
 	call := func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error {
 		k := key(g.IntN(keys))
 		got, err := c.Get(ctx, k)

@@ -10,9 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice/bench/load/builtin"
 	"sluice/bench/load/lean"
 	"sluice/bench/stats"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -31,8 +33,7 @@ type crowd struct {
 	events  atomic.Int64 // likewise
 	closing atomic.Bool  // by the owner, before connections are closed
 	wg      sync.WaitGroup
-	mu      sync.Mutex // guards failed, written by connections
-	failed  error
+	failed  atomic.Pointer[error] // the first failure of a connection
 }
 
 // watch is what a crowd watches: each watcher i the range that of returns.
@@ -46,7 +47,7 @@ type watch struct {
 // join opens a crowd and returns once all watchers exist.
 func (m *Member) join(ctx context.Context, w watch) (*crowd, error) {
 	c := &crowd{}
-	conns, err := m.lean(ctx, min(w.conns, w.streams), nil)
+	conns, err := m.lean(ctx, min(w.conns, w.streams))
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +102,7 @@ func (l *watching) run(w watch, first, n int) {
 		}
 	}()
 	if !l.crowd.closing.Load() {
-		l.crowd.fail(err)
+		l.crowd.failed.CompareAndSwap(nil, &err)
 	}
 }
 
@@ -146,20 +147,6 @@ func (l *watching) Ended(_ *lean.Stream, err error) error {
 	return fmt.Errorf("a watch stream ended: %w", err)
 }
 
-func (c *crowd) fail(err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.failed == nil {
-		c.failed = err
-	}
-}
-
-func (c *crowd) failure() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.failed
-}
-
 // errSlow is returned when watchers do not receive what they should.
 var errSlow = errors.New("nothing arrived for a minute")
 
@@ -179,8 +166,9 @@ func (c *crowd) wait(ctx context.Context, counter *atomic.Int64, n int64) error 
 		if time.Since(since) > time.Minute {
 			return fmt.Errorf("%w: %d of %d", errSlow, now, n)
 		}
-		if err := c.failure(); err != nil {
-			return err
+		failed := c.failed.Load()
+		if failed != nil {
+			return *failed
 		}
 		select {
 		case <-ctx.Done():
@@ -208,7 +196,7 @@ func (c *crowd) leave() *stats.Histogram {
 func stampedPuts(rate float64, size int) traffic {
 	return traffic{conns: 1, rate: rate, lean: func(_ int, g *rand.Rand) caller {
 		var key []byte
-		value := noise(size)
+		value := builtin.Noise(size)
 		return calls(func(due time.Time, dst []byte) (string, []byte) {
 			key = appendKey(key[:0], g.IntN(1000))
 			binary.LittleEndian.PutUint64(value, uint64(due.UnixNano()))
@@ -217,7 +205,7 @@ func stampedPuts(rate float64, size int) traffic {
 	}}
 }
 
-func everything(int) (key, end string) { return prefix, prefixEnd(prefix) }
+func everything(int) (key, end string) { return prefix, clientv3.GetPrefixRangeEnd(prefix) }
 
 // fan is a fan-out: puts at a rate, each delivered to all watchers.
 type fan struct {
@@ -229,7 +217,7 @@ type fan struct {
 // sample runs the puts alone, for the writer's quiet latency, then with the watchers.
 func (f fan) sample(ctx context.Context, m *Member, s Settings) (Sample, error) {
 	puts := stampedPuts(f.rate, f.size)
-	writer, err := m.lean(ctx, 1, nil)
+	writer, err := m.lean(ctx, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -276,7 +264,7 @@ func (m *Member) joinDeaf(ctx context.Context, w watch, streams int) (leave func
 	if streams == 0 {
 		return func() {}, nil
 	}
-	conns, err := m.lean(ctx, 1, nil)
+	conns, err := m.lean(ctx, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -322,28 +310,18 @@ func fanOut(s Settings) Family {
 	}}}}
 }
 
-// amongWatches is a traffic beside watch streams that have nothing to say.
-type amongWatches struct {
-	traffic traffic
-	s       Settings
-	streams int
-}
-
-func (t traffic) amongWatches(s Settings, streams int) amongWatches {
-	return amongWatches{t, s, streams}
-}
-
-func (a amongWatches) cell(what, op string, main ...Metric) Cell {
-	idle := watch{conns: 20, streams: a.streams, perStream: 1, of: func(i int) (string, string) {
+// cellAmongWatches is like cell, beside watch streams that have nothing to say.
+func (t traffic) cellAmongWatches(s Settings, streams int, what, op string, main ...Metric) Cell {
+	idle := watch{conns: 20, streams: streams, perStream: 1, of: func(i int) (string, string) {
 		return fmt.Sprintf("/idle/%d", i), ""
 	}}
-	name := a.traffic.name(fmt.Sprintf("%s, %d idle watches", what, a.streams))
+	name := t.name(fmt.Sprintf("%s, %d idle watches", what, streams))
 	return Cell{Name: name, Op: op, Main: main, Run: func(ctx context.Context, m *Member) (Sample, error) {
 		crowd, err := m.join(ctx, idle)
 		if err != nil {
 			return nil, err
 		}
 		defer crowd.leave()
-		return a.traffic.sample(ctx, m, a.s)
+		return t.sample(ctx, m, s)
 	}}
 }

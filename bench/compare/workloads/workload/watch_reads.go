@@ -5,13 +5,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"sluice/bench/stats"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 )
 
 // watchUnderReads times events on a connection of the stock client that also lists all the time.
@@ -22,7 +22,7 @@ func watchUnderReads(s Settings, keys int) Cell {
 			return nil, err
 		}
 		defer closeAll(clients)
-		writer, err := m.lean(ctx, 1, nil)
+		writer, err := m.lean(ctx, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -59,21 +59,19 @@ func watchUnderReads(s Settings, keys int) Cell {
 }
 
 func listWith(ctx context.Context, c *clientv3.Client, keys int) error {
-	var wg sync.WaitGroup
-	failed := make(chan error, 4)
-	for range cap(failed) {
-		wg.Go(func() {
+	var readers errgroup.Group
+	for range 4 {
+		readers.Go(func() error {
 			for ctx.Err() == nil {
-				if _, err := c.Get(ctx, key(0), clientv3.WithRange(key(keys))); err != nil && ctx.Err() == nil {
-					failed <- err
-					return
+				_, err := c.Get(ctx, key(0), clientv3.WithRange(key(keys)))
+				if err != nil && ctx.Err() == nil {
+					return err
 				}
 			}
+			return nil
 		})
 	}
-	wg.Wait()
-	close(failed)
-	return <-failed
+	return readers.Wait()
 }
 
 // receive records events until as many came as were sent, and the one that ends the run.
