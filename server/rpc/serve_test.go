@@ -128,7 +128,7 @@ func (a *authority) options() tlsconfig.Options {
 
 func (a *authority) server(o tlsconfig.Options) *tls.Config {
 	a.t.Helper()
-	c, err := tlsconfig.Server(o)
+	c, err := new(tlsconfig.Set).Server(o)
 	if err != nil {
 		a.t.Fatal(err)
 	}

@@ -135,7 +135,7 @@ func list(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	if o.output == adminclient.JSON {
-		return writeJSON(out, listing(histories))
+		return adminclient.PrintJSON(out, listing(histories))
 	}
 	var blocks []string
 	for _, h := range histories {
@@ -181,7 +181,7 @@ func verify(ctx context.Context, o options, out io.Writer) error {
 	if err != nil {
 		report.Error = err.Error()
 	}
-	return cmp.Or(err, writeJSON(out, report))
+	return cmp.Or(err, adminclient.PrintJSON(out, report))
 }
 
 // verifyChains describes each chain on out, and passes it to visit.

@@ -15,7 +15,6 @@ import (
 	"sluice/server/admin"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
-	"sluice/server/internal/redact"
 )
 
 var baseHelp = help.Page{
@@ -29,39 +28,27 @@ The request stays in force if the command is interrupted or the upload fails.`,
 const pollInterval = 500 * time.Millisecond
 
 func runBase(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	stderr = redact.Writer(stderr) // errors quote endpoints
 	flags := adminclient.Flags{Changes: true}
 	rest, err := flags.Parse(flag.NewFlagSet(Verb, flag.ContinueOnError), args, environ)
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("unexpected argument %q: base talks to a member, not to the store", rest[0])
 	}
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		adminclient.WriteHelp(stdout, baseHelp, err)
-		return 0
-	case err != nil:
-		_, _ = fmt.Fprintf(stderr, "sluice archive base: %v; see sluice archive base --help\n", err)
-		return exitUsage
-	}
-	index, err := takeBase(ctx, flags, stderr)
-	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "sluice archive base: %v\n", err)
-		return adminclient.ExitStatus(err)
-	}
-	text := "The base snapshot is archived.\n"
-	if flags.Output == "json" {
-		text = fmt.Sprintf("{\"index\": %d}\n", index)
-	}
-	_, _ = io.WriteString(stdout, text) // it has succeeded regardless
-	return 0
+	return adminclient.Execute(Verb+" base", baseHelp, err, stdout, stderr, func(stderr io.Writer) error {
+		index, err := takeBase(ctx, flags, stderr)
+		if err != nil {
+			return err
+		}
+		text := "The base snapshot is archived.\n"
+		if flags.Output == adminclient.JSON {
+			text = fmt.Sprintf("{\"index\": %d}\n", index)
+		}
+		_, _ = io.WriteString(stdout, text) // it has succeeded regardless
+		return nil
+	})
 }
 
 func takeBase(ctx context.Context, flags adminclient.Flags, stderr io.Writer) (index uint64, err error) {
-	target, err := flags.Target(stderr)
-	if err != nil {
-		return 0, err
-	}
-	client, err := adminclient.New(target)
+	client, err := flags.Connect(stderr)
 	if err != nil {
 		return 0, err
 	}

@@ -1,8 +1,6 @@
 package archive
 
 import (
-	"encoding/json"
-	"io"
 	"strings"
 	"time"
 
@@ -93,10 +91,4 @@ func (r *verification) add(v replay.Verdict) {
 		chain.Error = v.Err.Error()
 	}
 	r.Chains = append(r.Chains, chain)
-}
-
-func writeJSON[T jsonListing | verification](out io.Writer, result T) error {
-	encoder := json.NewEncoder(out)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(result)
 }

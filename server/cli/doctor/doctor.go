@@ -3,7 +3,6 @@ package doctor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -57,7 +56,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	}
 	report, err := doctor.Examine(ctx, o.dataDir, o.walDir)
 	if err == nil {
-		err = write(stdout, report, o.output)
+		err = adminclient.Print(stdout, o.output, report, plain)
 	}
 	switch {
 	case err != nil:
@@ -68,15 +67,8 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	return exitSound
 }
 
-func write(w io.Writer, report doctor.Report, output adminclient.Output) error {
-	if output == adminclient.JSON {
-		encoder := json.NewEncoder(w)
-		encoder.SetIndent("", "  ")
-		return encoder.Encode(report)
-	}
-	_, err := io.WriteString(w, text.PrintableLines(report.String())) // it names members
-	return err
-}
+// plain returns the report as text, which can name members.
+func plain(report doctor.Report) string { return text.PrintableLines(report.String()) }
 
 type options struct {
 	dataDir, walDir string

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/diagnosis/incidents"
 	"sluice/server/internal/adminclient"
@@ -63,11 +62,7 @@ func parseTime(value string, now time.Time) (time.Time, error) {
 
 // showPast prints the history of --since or --at, as the first working endpoint has it.
 func (o *options) showPast(ctx context.Context, out, prompt io.Writer) (healthy bool, err error) {
-	target, err := o.Target(prompt)
-	if err != nil {
-		return false, err
-	}
-	client, err := adminclient.New(target)
+	client, err := o.Connect(prompt)
 	if err != nil {
 		return false, err
 	}
@@ -81,27 +76,12 @@ func (o *options) showPast(ctx context.Context, out, prompt io.Writer) (healthy 
 		if err != nil {
 			return false, err
 		}
-		return len(t.Incidents) == 0, printAs(out, o.Output, t, timelineText)
+		return len(t.Incidents) == 0, adminclient.Print(out, o.Output, t, timelineText)
 	}
 	m, err := adminclient.Get(ctx, client, admin.IncidentsPath+"?at="+url.QueryEscape(o.at.Format(time.RFC3339)),
 		func(m *incidents.Minute) bool { return !m.At.IsZero() })
 	if err != nil {
 		return false, err
 	}
-	return m.Trouble == nil, printAs(out, o.Output, m, minuteText)
-}
-
-func printAs[T incidents.Timeline | incidents.Minute](
-	out io.Writer, format adminclient.Output, value *T, plain func(*T) string,
-) (err error) {
-	var printed string
-	if format == adminclient.JSON {
-		printed, err = text.JSON(value, true)
-	} else {
-		printed = plain(value)
-	}
-	if err == nil {
-		_, err = io.WriteString(out, printed)
-	}
-	return err
+	return m.Trouble == nil, adminclient.Print(out, o.Output, m, minuteText)
 }

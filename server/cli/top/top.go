@@ -34,7 +34,6 @@ const (
 )
 
 const (
-	exitUsage    = 2
 	refreshEvery = 2 * time.Second
 	clearScreen  = "\x1b[H\x1b[2J"
 )
@@ -63,21 +62,10 @@ type options struct {
 
 // Run runs the command and returns its exit status. args are those after the verb.
 func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	stderr = redact.Writer(stderr) // errors quote endpoints
 	o, err := parse(args, environ)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		adminclient.WriteHelp(stdout, helpPage, err)
-		return 0
-	case err != nil:
-		_, _ = fmt.Fprintf(stderr, "sluice top: %v; see sluice top --help\n", err)
-		return exitUsage
-	}
-	if err := o.show(ctx, stdout, stderr); err != nil {
-		_, _ = fmt.Fprintf(stderr, "sluice top: %v\n", err)
-		return adminclient.ExitStatus(err)
-	}
-	return 0
+	return adminclient.Execute(Verb, helpPage, err, stdout, stderr, func(stderr io.Writer) error {
+		return o.show(ctx, stdout, stderr)
+	})
 }
 
 func parse(args, environ []string) (o options, err error) {
@@ -111,11 +99,7 @@ func parse(args, environ []string) (o options, err error) {
 
 // show prints the load once, or in a terminal until it is interrupted. Only the first request ends it by failing.
 func (o *options) show(ctx context.Context, out, prompt io.Writer) error {
-	target, err := o.Target(prompt)
-	if err != nil {
-		return err
-	}
-	client, err := adminclient.New(target)
+	client, err := o.Connect(prompt)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package tune
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,11 +38,6 @@ func (r *result) fail(err error) {
 // below returns a value that is too long for its column.
 func below(name, value string) string {
 	return "    " + strings.Join(valueLines(name, value), "\n    ") + "\n"
-}
-
-func jsonText[T any](v T) (string, error) {
-	text, err := json.MarshalIndent(v, "", "  ")
-	return string(text) + "\n", err
 }
 
 // row is a line of a table, and the text that follows it.

@@ -113,7 +113,7 @@ func (o *options) run(ctx context.Context, stderr io.Writer) (string, error) {
 			return "", err
 		}
 		if o.Output == "json" {
-			return jsonText(advice)
+			return text.JSON(advice, true)
 		}
 		return advice.Text(), nil
 	case o.AllMembers:
@@ -136,10 +136,10 @@ func (o *options) runMember(ctx context.Context, client *Client, stderr io.Write
 	case len(r.RemovedRules) > 0: // the JSON is a list of settings, with no place for them
 		fmt.Fprint(stderr, rest)
 	}
-	return jsonText(r.Settings)
+	return text.JSON(r.Settings, true)
 }
 
-func (o *options) runCluster(ctx context.Context, client *Client) (text string, err error) {
+func (o *options) runCluster(ctx context.Context, client *Client) (out string, err error) {
 	members, err := client.Members(ctx)
 	if err != nil {
 		return "", err
@@ -149,16 +149,16 @@ func (o *options) runCluster(ctx context.Context, client *Client) (text string, 
 	case err != nil:
 		return "", err
 	case o.Output == "json":
-		text, err = jsonText(results)
+		out, err = text.JSON(results, true)
 	case o.writes():
-		text = changesText(results) + notes(results, o.valueNotes)
+		out = changesText(results) + notes(results, o.valueNotes)
 	default:
-		text = clusterText(results) + notes(results, o.valueNotes)
+		out = clusterText(results) + notes(results, o.valueNotes)
 	}
 	if failed := slices.DeleteFunc(results, func(r result) bool { return r.err == nil }); len(failed) > 0 {
 		err = fmt.Errorf("failed on %d of %d members", len(failed), len(members))
 	}
-	return text, err
+	return out, err
 }
 
 func parse(args, environ []string) (*options, error) {

@@ -20,13 +20,9 @@ import (
 
 	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
-	"sluice/server/internal/redact"
 )
 
-const (
-	exitUsage    = 2
-	exitKeysLeft = 3
-)
+const exitKeysLeft = 3
 
 // errKeysLeft is the result of a revert that finished without reverting every key that it could have.
 var errKeysLeft = errors.New("some keys were not reverted")
@@ -42,25 +38,16 @@ type command interface {
 
 // execute runs cmd and returns the exit code.
 func execute(cmd command, verb string, page help.Page, args, environ []string, stdout, stderr io.Writer) int {
-	stderr = redact.Writer(stderr) // errors quote endpoints
 	flags := adminclient.Flags{AllMembers: true}
-	switch err := cmd.parse(&flags, args, environ); {
-	case errors.Is(err, flag.ErrHelp):
-		adminclient.WriteHelp(stdout, page, err)
-		return 0
-	case err != nil:
-		_, _ = fmt.Fprintf(stderr, "sluice %s: %v; see sluice %[1]s --help\n", verb, err)
-		return exitUsage
-	}
-	err := run(cmd, &flags, stdout, stderr)
-	if err == nil {
-		return 0
-	}
-	_, _ = fmt.Fprintf(stderr, "sluice %s: %v\n", verb, err)
+	err := cmd.parse(&flags, args, environ)
+	status := adminclient.Execute(verb, page, err, stdout, stderr, func(stderr io.Writer) error {
+		err = run(cmd, &flags, stdout, stderr)
+		return err
+	})
 	if errors.Is(err, errKeysLeft) {
 		return exitKeysLeft
 	}
-	return adminclient.ExitStatus(err)
+	return status
 }
 
 func run(cmd command, flags *adminclient.Flags, stdout, stderr io.Writer) (err error) {

@@ -233,8 +233,8 @@ func TestInvalidArgumentsAreRefusedBeforeConnecting(t *testing.T) {
 		}
 		var stdout, stderr bytes.Buffer
 		code := run(words[1:], []string{"ETCD_DATA_DIR=" + t.TempDir()}, &stdout, &stderr)
-		if code != exitUsage || !strings.Contains(stderr.String(), want) || stdout.Len() > 0 {
-			t.Errorf("%s: exit code %d and %q, want %d and %q", args, code, stderr.String(), exitUsage, want)
+		if code != 2 || !strings.Contains(stderr.String(), want) || stdout.Len() > 0 {
+			t.Errorf("%s: exit code %d and %q, want %d and %q", args, code, stderr.String(), 2, want)
 		}
 	}
 }

@@ -2,24 +2,17 @@ package undo
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
+
+	"sluice/internal/keyscan"
 )
 
 // span is a single key, or the keys in [key, end), as in a range request.
 type span struct{ key, end []byte }
 
 func prefixSpan(prefix string) span {
-	s := span{key: []byte(prefix), end: []byte{0}} // this end means no upper bound
-	if prefix == "" {
-		s.key = []byte{0}
-	}
-	for i := len(prefix) - 1; i >= 0; i-- {
-		if prefix[i] != 0xff {
-			s.end = append([]byte(prefix[:i]), prefix[i]+1)
-			break
-		}
-	}
-	return s
+	return span{key: []byte(cmp.Or(prefix, "\x00")), end: keyscan.End([]byte(prefix))}
 }
 
 func (s span) unbounded() bool { return bytes.Equal(s.end, []byte{0}) }

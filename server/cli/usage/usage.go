@@ -3,7 +3,6 @@ package usage
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,7 +15,6 @@ import (
 	"sluice/runtime/offline/usage"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
-	"sluice/server/internal/redact"
 )
 
 // Verb is the name of the command.
@@ -24,8 +22,6 @@ const Verb = "usage"
 
 // Summary describes the command in one line.
 const Summary = "List keys, bytes and writes by prefix, for a running member or a backup."
-
-const exitUsage = 2
 
 var helpPage = help.Page{
 	Text: `Usage: sluice usage [flags]        for a running member
@@ -48,25 +44,14 @@ type options struct {
 
 // Run runs the command and returns its exit code. args are the arguments after the verb.
 func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	stderr = redact.Writer(stderr) // errors quote endpoints
 	o, err := parse(args, environ)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		adminclient.WriteHelp(stdout, helpPage, err)
-		return 0
-	case err != nil:
-		_, _ = fmt.Fprintf(stderr, "sluice usage: %v; see sluice usage --help\n", err)
-		return exitUsage
-	}
-	report, err := o.report(ctx, stderr)
-	if err == nil {
-		err = o.print(stdout, report)
-	}
-	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "sluice usage: %v\n", err)
-		return adminclient.ExitStatus(err)
-	}
-	return 0
+	return adminclient.Execute(Verb, helpPage, err, stdout, stderr, func(stderr io.Writer) error {
+		report, err := o.report(ctx, stderr)
+		if err != nil {
+			return err
+		}
+		return adminclient.Print(stdout, o.Output, report, table)
+	})
 }
 
 func parse(args, environ []string) (o options, err error) {
@@ -101,11 +86,7 @@ func (o *options) report(ctx context.Context, prompt io.Writer) (*usage.Report, 
 		report, err := usage.OfFile(ctx, o.file, o.query)
 		return &report, err
 	}
-	target, err := o.Target(prompt)
-	if err != nil {
-		return nil, err
-	}
-	client, err := adminclient.New(target)
+	client, err := o.Connect(prompt)
 	if err != nil {
 		return nil, err
 	}
@@ -117,14 +98,4 @@ func (o *options) report(ctx context.Context, prompt io.Writer) (*usage.Report, 
 	}
 	return adminclient.Get(ctx, client, admin.UsagePath+"?"+query.Encode(),
 		func(r *usage.Report) bool { return r.Revision > 0 })
-}
-
-func (o *options) print(out io.Writer, report *usage.Report) error {
-	if o.Output == "json" {
-		encoder := json.NewEncoder(out)
-		encoder.SetIndent("", "  ")
-		return encoder.Encode(report)
-	}
-	_, err := io.WriteString(out, table(report))
-	return err
 }

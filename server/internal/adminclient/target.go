@@ -42,7 +42,7 @@ func (e UsageError) Unwrap() error { return e.Err }
 // ExitStatus returns the exit status of a command that failed with err: 2 for a UsageError, and otherwise 1.
 func ExitStatus(err error) int {
 	if _, usage := errors.AsType[UsageError](err); usage {
-		return 2
+		return exitUsage
 	}
 	return 1
 }

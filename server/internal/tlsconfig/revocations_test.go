@@ -21,7 +21,7 @@ func admitsWith(t *testing.T, ca *pki.Identity, content string) func(*x509.Certi
 	o := newFiles(t, ca, ca.Issue(t, "server"))
 	o.CRLFile = filepath.Join(t.TempDir(), "crl")
 	write(t, o.CRLFile, []byte(content))
-	cfg, err := Server(o)
+	cfg, err := new(Set).Server(o)
 	check(t, err)
 	return func(cert *x509.Certificate) bool {
 		return cfg.VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert}}) == nil

@@ -128,7 +128,7 @@ func TestMissingRevocationListDoesNotRejectClientsWithoutCertificate(t *testing.
 	ca := pki.NewCA(t, "ca")
 	o := newFiles(t, ca, ca.Issue(t, "server"))
 	o.TrustedCAFile, o.CRLFile = "", filepath.Join(t.TempDir(), "crl")
-	cfg, err := Server(o)
+	cfg, err := new(Set).Server(o)
 	check(t, err)
 	check(t, cfg.VerifyConnection(tls.ConnectionState{}))
 }

@@ -29,16 +29,6 @@ type Options struct {
 
 var errClientCertAuth = errors.New("client certificate authentication failed")
 
-// Server is Set.Server for a caller that may clone and modify the result. It reads TrustedCAFile only once.
-func Server(o Options) (*tls.Config, error) {
-	cfg, err := new(Set).Server(o)
-	if err != nil {
-		return nil, err
-	}
-	cfg.GetConfigForClient = nil
-	return cfg, nil
-}
-
 // Server validates the files and returns the configuration of a listener that follows them. Use PerConnection to
 // extend it.
 func (s *Set) Server(o Options) (*tls.Config, error) {
