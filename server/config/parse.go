@@ -199,7 +199,7 @@ func (o *Outcome) defaultHost(in Input, c *Config) {
 // Version is the release whose behaviour this server has, and Own is Sluice's own.
 const (
 	Version = "3.7.4"
-	Own     = "0.10.0"
+	Own     = "0.11.0"
 )
 
 // GitSHA names Sluice and its version where etcd reports its commit. BuildID adds Sluice's commit.
