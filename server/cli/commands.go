@@ -35,33 +35,30 @@ func Tool(name, summary string, run func(args []string, stdout, stderr io.Writer
 	}}
 }
 
+// withEnviron returns a subcommand that also gets the environment.
+func withEnviron(name, summary string, run func(context.Context, []string, []string, io.Writer, io.Writer) int) Command {
+	return Command{name, summary, func(in Invocation) (int, os.Signal) {
+		return run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
+	}}
+}
+
 // allCommands returns the subcommands in the order of the help. The extra ones are first, because a newcomer starts
 // with sluice local.
 func allCommands(extra []Command) []Command { return slices.Concat(extra, builtinCommands()) }
 
 func builtinCommands() []Command {
 	return []Command{
-		{tune.Verb, "Show or change the settings of a running member.", func(in Invocation) (int, os.Signal) {
-			return tune.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}},
-		{status.Verb, status.Summary, func(in Invocation) (int, os.Signal) {
-			return status.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}},
-		{top.Verb, top.Summary, func(in Invocation) (int, os.Signal) {
-			return top.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}},
-		{usage.Verb, usage.Summary, func(in Invocation) (int, os.Signal) {
-			return usage.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}},
+		withEnviron(tune.Verb, "Show or change the settings of a running member.", tune.Run),
+		withEnviron(status.Verb, status.Summary, status.Run),
+		withEnviron(top.Verb, top.Summary, top.Run),
+		withEnviron(usage.Verb, usage.Summary, usage.Run),
 		withinMemoryLimit(Command{undo.HistoryVerb, undo.HistorySummary, func(in Invocation) (int, os.Signal) {
 			return undo.History(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}}),
 		withinMemoryLimit(Command{undo.RevertVerb, undo.RevertSummary, func(in Invocation) (int, os.Signal) {
 			return undo.Revert(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}}),
-		{doctor.Verb, "Check the data directory of a stopped member.", func(in Invocation) (int, os.Signal) {
-			return doctor.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}},
+		withEnviron(doctor.Verb, "Check the data directory of a stopped member.", doctor.Run),
 		withinMemoryLimit(Tool(restore.Verb, restore.Summary, restore.Run)),
 		withinMemoryLimit(Command{archive.Verb, archive.Summary, func(in Invocation) (int, os.Signal) {
 			return archive.Run(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil

@@ -1,5 +1,5 @@
-// Package jobs has the rules for the conditions of a member's periodic jobs. A member applies them to itself. They are
-// shared because older members report only the facts, which the reader then judges by the same rules.
+// Package jobs has the rules for the conditions of a member's periodic jobs. A member applies them to itself. The status
+// applies some of them too, to the facts that a member without a report has announced.
 //
 // A job that has never succeeded is as old as the process.
 package jobs

@@ -17,6 +17,7 @@ import (
 	"sluice/server/diagnosis/advice"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/adminsocket"
 )
 
 // Mark is a reading of all members' meters.
@@ -45,8 +46,7 @@ func (c *Client) AdviseSince(ctx context.Context, mark Mark) (advice.Advice, err
 	// Over a socket, this command has not needed the credentials that other members' client URLs require.
 	root := cluster.Auth && (!c.conn.Used.Socket || c.conn.Target.User != "" || c.conn.Target.Token != "")
 	return cluster.WithCommands(cluster.Advise(mark.report), c.flags(), func(member *statuspage.Tuning) bool {
-		_, local := admin.LocalSocket(member)
-		return root || local
+		return root || adminsocket.IsOwn(member.Socket)
 	}), nil
 }
 
@@ -97,7 +97,7 @@ func (c *Client) routeTo(m *statuspage.Member, cluster *admin.Cluster) (*admincl
 	case m.Reach != statuspage.Live:
 		return nil, fmt.Errorf("it is down or cut off from the cluster (%s)", m.Why)
 	}
-	if path, found := admin.LocalSocket(tuning); found {
+	if path := tuning.Socket; adminsocket.IsOwn(path) {
 		r := c.conn.SocketRoute(path, func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", path)
 		})

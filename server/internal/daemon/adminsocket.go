@@ -48,14 +48,6 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 	return nil
 }
 
-// instance identifies this process to sluice tune.
-func (d *Daemon) instance() string {
-	if d.admin == nil {
-		return admin.Instance("")
-	}
-	return admin.Instance(d.admin.url.Path)
-}
-
 // serveAdmin serves the admin socket, if there is one, with handler in place of any earlier one.
 func (d *Daemon) serveAdmin(handler http.Handler) {
 	d.adminHandler.Store(&handler)

@@ -26,7 +26,7 @@ func (d *Daemon) newPipeline() *statuspage.Pipeline {
 	p := statuspage.New(statuspage.Config{
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState, Health: d.pipelineHealth, Build: config.BuildID(),
-		Settings: d.settings, Instance: d.instance, TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.process,
+		Settings: d.settings, Instance: admin.Instance, TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.process,
 		Conditions: &d.conditions, Tracer: d.tracer, Restarted: d.initialized,
 		Ceilings: func() map[string]int64 { return d.memory.Ceilings },
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },

@@ -12,6 +12,7 @@ import (
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/diagnosis/statuspage"
+	"sluice/server/internal/adminsocket"
 	"sluice/server/internal/daemon/savedsettings"
 )
 
@@ -60,7 +61,7 @@ func (d *Daemon) adminConfig() admin.Config {
 		Registry: d.settings, Logger: d.log, AuthEnabled: memberAdapter{d.member}.AuthEnabled,
 		CheckToken: d.checkToken, CheckPassword: d.checkPassword,
 		CheckCertificate: func(ctx context.Context) error { return d.checkCaller(ctx, "") },
-		Instance:         d.instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
+		Instance:         admin.Instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
 		Save:     func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
 		Forget:   func(names []string) error { return d.saved.Forget(names) },
 		Describe: func(values []settings.Value) { d.saved.Describe(values) },
@@ -120,6 +121,5 @@ func (d *Daemon) tuneReaches(member *statuspage.Tuning) bool {
 	if d.plainEndpoint() != "" && (memberAdapter{d.member}).AuthEnabled() {
 		return true
 	}
-	_, local := admin.LocalSocket(member)
-	return local
+	return adminsocket.IsOwn(member.Socket)
 }

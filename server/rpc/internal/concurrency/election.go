@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"sluice/internal/keyscan"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/release"
 	"sluice/stages/propose"
@@ -134,7 +135,7 @@ func (o *observation) leader(ctx context.Context) (*pb.ResponseHeader, *mvccpb.K
 		return r.Header, r.Kvs[0], nil
 	}
 	w, err := o.s.store.Watch(ctx, watch.CreateRequest{
-		Key: o.prefix, End: prefixEnd(o.prefix), Start: r.Header.Revision + 1, NoDelete: true,
+		Key: o.prefix, End: keyscan.End(o.prefix), Start: r.Header.Revision + 1, NoDelete: true,
 	})
 	if err != nil {
 		return nil, nil, err

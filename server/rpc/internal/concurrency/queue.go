@@ -1,7 +1,6 @@
 package concurrency
 
 import (
-	"bytes"
 	"context"
 	"slices"
 
@@ -9,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/keyscan"
 	"sluice/stages/wire"
 )
 
@@ -35,24 +35,17 @@ type queue struct {
 // queuePrefix returns the key prefix of the named queue.
 func queuePrefix(name []byte) []byte { return append(slices.Clip(name), '/') }
 
-// prefixEnd returns the range end for a prefix that ends with a slash.
-func prefixEnd(prefix []byte) []byte {
-	end := bytes.Clone(prefix)
-	end[len(end)-1]++
-	return end
-}
-
 // oldest returns a request for the head of the queue.
 func oldest(prefix []byte) *wire.RangeRequest {
 	return &wire.RangeRequest{
-		Key: prefix, RangeEnd: prefixEnd(prefix), Limit: 1, SortTarget: sortByCreation, SortOrder: sortAscend,
+		Key: prefix, RangeEnd: keyscan.End(prefix), Limit: 1, SortTarget: sortByCreation, SortOrder: sortAscend,
 	}
 }
 
 // predecessor returns a request for the newest key of the queue that was created before revision.
 func predecessor(prefix []byte, revision int64) *wire.RangeRequest {
 	return &wire.RangeRequest{
-		Key: prefix, RangeEnd: prefixEnd(prefix), Limit: 1, KeysOnly: true, MaxCreateRevision: revision - 1,
+		Key: prefix, RangeEnd: keyscan.End(prefix), Limit: 1, KeysOnly: true, MaxCreateRevision: revision - 1,
 		SortTarget: sortByCreation, SortOrder: sortDescend,
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/internal/clientapi"
+	"sluice/internal/keyscan"
 	"sluice/internal/text"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -108,7 +109,7 @@ func (p *entry) withdrawal() *wire.TxnRequest {
 		return removal
 	}
 	noOlderKey := wire.Compare{
-		Key: p.prefix, RangeEnd: prefixEnd(p.prefix),
+		Key: p.prefix, RangeEnd: keyscan.End(p.prefix),
 		Result: compareGreater, Target: compareCreate, Operand: wire.OperandCreate, Int: p.revision - 1,
 	}
 	return &wire.TxnRequest{Compare: []wire.Compare{noOlderKey}, Failure: []wire.RequestOp{{Txn: removal}}}
