@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -138,7 +139,10 @@ func (s *survey) compareBy(
 	case len(groups) > 1:
 		found = append(found, condition.Mismatch.Bad("The members' %s differ at revision %d. The hash is %s.",
 			subject, revision, strings.Join(groups, ", but ")))
-	case len(members)-len(found) > 1 || len(members) == 1 && len(found) == 0:
+	case len(members) == 1 && len(found) == 0:
+		found = append(found, condition.Condition{Level: condition.Info, Kind: condition.Notice,
+			Text: fmt.Sprintf("There is no second voter to compare. The hash at revision %d is %s.", revision, groups[0])})
+	case len(members)-len(found) > 1:
 		found = append(found, condition.Condition{Level: condition.Info, Kind: condition.Notice,
 			Text: fmt.Sprintf("The %s agree at revision %d. The hash is %s.", subject, revision, groups[0])})
 	}
@@ -156,14 +160,28 @@ func (s *survey) onceCaughtUp(ctx context.Context, m *surveyed, revision int64, 
 	return digest{}, fmt.Errorf("it has not reached revision %d within --timeout", revision)
 }
 
+// hashHistory asks an idle cluster for the hash of its newest revision without naming it. etcd takes the hash for the
+// revision of its last compaction from a cache, which a restarted member lacks, and the two cannot be compared.
 func (s *survey) hashHistory(ctx context.Context, m *surveyed, revision int64) (digest, error) {
+	behind := func(m *surveyed) bool { return m.err == nil && m.status.GetHeader().GetRevision() != revision }
+	if !slices.ContainsFunc(s.members, behind) {
+		d, hashed, err := s.hashAt(ctx, m, 0)
+		if err != nil || hashed == revision {
+			return d, err
+		}
+	}
+	d, _, err := s.hashAt(ctx, m, revision)
+	return d, err
+}
+
+func (s *survey) hashAt(ctx context.Context, m *surveyed, revision int64) (_ digest, hashed int64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	got, err := pb.NewMaintenanceClient(m.conn).HashKV(ctx, &pb.HashKVRequest{Revision: revision})
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("its hash takes longer than --timeout")
 	}
-	return digest{got.GetHash(), got.GetCompactRevision()}, err
+	return digest{got.GetHash(), got.GetCompactRevision()}, cmp.Or(got.GetHashRevision(), got.GetHeader().GetRevision()), err
 }
 
 func (s *survey) hashKeys(ctx context.Context, m *surveyed, revision int64) (digest, error) {

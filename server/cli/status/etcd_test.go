@@ -122,6 +122,24 @@ func TestComparisonFindsAChangedValueOnAVoterAndOnALearner(t *testing.T) {
 	await(t, compare, 1, `keys and history differ at revision 2`, `\d+ on m1 and m3`, `\d+ on m2`)
 }
 
+func TestComparisonOfAnIdleClusterAgreesAfterACompactionAndARestart(t *testing.T) {
+	c := startEtcd(t)
+	first, third := c.Members[0], c.Members[2]
+	client := testkit.Connect(t, first)
+	for range 2 {
+		put, err := client.Put(t.Context(), "k", "v")
+		must(t, err)
+		_, err = client.Compact(t.Context(), put.Header.Revision, clientv3.WithCompactPhysical())
+		must(t, err)
+	}
+	for _, program := range []string{third.Program, testkit.Sluice(t)} {
+		must(t, third.Stop())
+		third.Program = program
+		must(t, third.Start(t.Context()))
+		await(t, append(statusOf(first), "--compare"), 0, `history agree at revision 3\. .* on m1, m2 and m3\.`)
+	}
+}
+
 func TestComparisonUnderWritesAndCompactionsFindsNoDifference(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()

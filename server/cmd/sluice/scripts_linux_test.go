@@ -94,7 +94,7 @@ var readingScripts = []script{
 	{in: down, run: "sluice status --endpoint $URL -o json", want: "1"},
 	{in: empty, run: "await sluice status", match: names, want: "0 [other]", long: true},
 
-	{in: idle, run: "await sluice status --compare", match: `history agree`, want: "0 [history agree]"},
+	{in: idle, run: "await sluice status --compare", match: `no second voter`, want: "0 [no second voter]"},
 	{in: idle, run: "sluice top --endpoint $URL -o json", want: "0"},
 	{in: down, run: "sluice top", want: "1"},
 	{in: empty, run: "sluice top", want: "0"},
