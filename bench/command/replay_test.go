@@ -179,6 +179,29 @@ func TestRepeatedDeletionsFitARequestAndTheQuota(t *testing.T) {
 	must(t, err)
 }
 
+func TestReplayTakesTheLargeValuesThatItsSourceTook(t *testing.T) {
+	t.Parallel()
+	d := startMember(t, need.Sluice(t), "--max-request-bytes=4000000")
+	p, file := startRecording(t, d, "--duration", "2s")
+	_, err := connect(t, d).Put(t.Context(), "large", strings.Repeat("v", 3_000_000))
+	must(t, err)
+	p.finish(0)
+	wantAll(t, start(t, nil, "bench", "--replay", file).finish(0), "KiB written")
+}
+
+func TestEmptyRecordingSaysWhy(t *testing.T) {
+	t.Parallel()
+	d := startMember(t, need.Sluice(t))
+	p, _ := startRecording(t, d, "--prefix", "/quiet/", "--duration", "3s")
+	_, err := connect(t, d).Put(t.Context(), "/other", "v")
+	must(t, err)
+	wantAll(t, p.finish(1), "record a wider prefix")
+	p, _ = startRecording(t, d, "--command-timeout", "1h")
+	must(t, d.Signal(syscall.SIGSTOP))
+	must(t, p.cmd.Process.Signal(syscall.SIGINT))
+	wantAll(t, p.finish(1), "nothing to replay", "the member stopped responding")
+}
+
 func TestUserRecordsItsPrefixUntilTheMemberDies(t *testing.T) {
 	t.Parallel()
 	d, info, root := secured(t)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -44,6 +45,30 @@ func SumSamples(samples map[string]float64, prefix string) (sum float64) {
 		}
 	}
 	return sum
+}
+
+// LabelValues returns the sorted values of the %q in pattern among the samples' names.
+func LabelValues(samples map[string]float64, pattern string) (names []string) {
+	family, _, _ := strings.Cut(pattern, "%")
+	for sample := range samples {
+		if !strings.HasPrefix(sample, family) {
+			continue
+		}
+		var name string
+		if _, err := fmt.Sscanf(sample, pattern, &name); err == nil {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// ServerOf returns the version of the member that was scraped.
+func ServerOf(samples map[string]float64) string {
+	if builds := LabelValues(samples, "sluice_build_info{build=%q"); len(builds) > 0 {
+		return builds[0]
+	}
+	return "etcd " + strings.Join(LabelValues(samples, "etcd_server_version{server_version=%q}"), "")
 }
 
 // Page returns one of the daemon's web pages, for the caller to read and close.

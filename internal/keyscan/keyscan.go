@@ -6,13 +6,16 @@ package keyscan
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -37,7 +40,7 @@ const (
 type Scan struct {
 	KV       pb.KVClient
 	Prefix   []byte
-	Revision int64         // 0 reads each page at the newest one, which no compaction can remove
+	Revision int64         // 0 is the newest one at the start, and again whenever a compaction removes that
 	Timeout  time.Duration // of one page
 }
 
@@ -48,6 +51,7 @@ func (s Scan) Run(ctx context.Context, visit func(*mvccpb.KeyValue) error) error
 		c.from = []byte{0}
 	}
 	c.aim(1)
+	newest := s.Revision == 0
 	for {
 		began := time.Now()
 		page, err := s.page(ctx, c.from, c.end, limit)
@@ -55,9 +59,14 @@ func (s Scan) Run(ctx context.Context, visit func(*mvccpb.KeyValue) error) error
 			limit = 1
 			continue
 		}
+		if newest && s.Revision > 0 && errors.Is(err, rpctypes.ErrGRPCCompacted) {
+			s.Revision = 0
+			continue
+		}
 		if err != nil {
 			return err
 		}
+		s.Revision = cmp.Or(s.Revision, page.GetHeader().GetRevision()) // or keys could be added faster than they are read
 		rest := restFactor * time.Since(began)
 		for _, kv := range page.Kvs {
 			if err := visit(kv); err != nil {

@@ -1,7 +1,9 @@
 package keyscan
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +13,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -103,4 +106,44 @@ func TestServerCountsEachKeyOnlyAFewTimes(t *testing.T) {
 			t.Errorf("%s: %d keys were counted for %d pages", format, s.counted, s.pages)
 		}
 	}
+}
+
+// growing gains a thousand keys with each page, and a revision with each key. It is compacted after two pages.
+type growing struct {
+	pb.KVClient
+	revision, compacted int64
+	pages               int
+}
+
+func (g *growing) Range(ctx context.Context, r *pb.RangeRequest, _ ...grpc.CallOption) (*pb.RangeResponse, error) {
+	g.revision, g.pages = g.revision+1000, g.pages+1
+	switch {
+	case g.pages > 100:
+		return nil, errors.New("the scan does not end")
+	case g.pages == 3:
+		g.compacted = g.revision
+	}
+	if r.Revision > 0 && r.Revision < g.compacted {
+		return nil, rpctypes.ErrGRPCCompacted
+	}
+	then := store{limitMax: pageKeysMax}
+	for i := range cmp.Or(r.Revision, g.revision) {
+		then.keys = append(then.keys, fmt.Sprintf("k%06d", i))
+	}
+	page, err := then.Range(ctx, r)
+	page.Header = &pb.ResponseHeader{Revision: g.revision}
+	return page, err
+}
+
+func TestScanEndsAlthoughKeysAreAddedFasterAndItsRevisionIsCompacted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		visited := 0
+		err := Scan{KV: new(growing), Timeout: time.Second}.Run(t.Context(), func(*mvccpb.KeyValue) error {
+			visited++
+			return nil
+		})
+		if err != nil || visited != 4000 {
+			t.Errorf("visited %d keys, and not the 4,000 that followed the compaction: %v", visited, err)
+		}
+	})
 }

@@ -31,7 +31,7 @@ func breakdown(mean float64, gained readings) (parts []Part) {
 	if !(inside > 0 && inside <= mean) {
 		return nil
 	}
-	names := labelValues(gained, partSeconds+"{part=%q")
+	names := process.LabelValues(gained, partSeconds+"{part=%q")
 	slices.SortFunc(names, steps.Compare)
 	for _, name := range slices.Compact(names) {
 		in := func(state string) float64 {

@@ -107,7 +107,7 @@ func runNamed(
 		defer cancel()
 		metrics, err := members[0].Scrape(scraping)
 		if err == nil {
-			server = readings(metrics).server()
+			server = process.ServerOf(metrics)
 		}
 	}
 	result, err := r.Run(ctx, each)

@@ -2,9 +2,8 @@ package measure
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
+	"sluice/bench/process"
 	"sluice/runtime/settings"
 )
 
@@ -93,7 +92,7 @@ func flowOf(member string, now, diff readings) Flow {
 			})
 		}
 	}
-	for _, name := range labelValues(diff, "sluice_gate_held_total{gate=%q}") {
+	for _, name := range process.LabelValues(diff, "sluice_gate_held_total{gate=%q}") {
 		label := fmt.Sprintf("{gate=%q}", name)
 		if n := diff["sluice_gate_held_total"+label]; n > 0 {
 			f.Gates = append(f.Gates, GateFlow{
@@ -108,33 +107,17 @@ func flowOf(member string, now, diff readings) Flow {
 
 // mailboxNames returns the pipeline's mailboxes in a scrape, sorted. Those outside it have no wait histogram.
 func mailboxNames(r readings) []string {
-	return labelValues(r, "sluice_mailbox_wait_seconds_count{mailbox=%q}")
+	return process.LabelValues(r, "sluice_mailbox_wait_seconds_count{mailbox=%q}")
 }
 
 // mailboxSettings returns the settings that size a mailbox, as NAME=VALUE.
 func mailboxSettings(mailbox string, r readings) (all []string) {
 	pattern := fmt.Sprintf("sluice_mailbox_setting{mailbox=%q,setting=%%q}", mailbox)
-	for _, name := range labelValues(r, pattern) {
+	for _, name := range process.LabelValues(r, pattern) {
 		spec, _ := settings.Lookup(name)
 		all = append(all, name+"="+spec.Type.Format(int64(r[fmt.Sprintf(pattern, name)])))
 	}
 	return all
-}
-
-// labelValues returns the sorted values of the %q in pattern among the samples' names.
-func labelValues(r readings, pattern string) (names []string) {
-	family, _, _ := strings.Cut(pattern, "%")
-	for sample := range r {
-		if !strings.HasPrefix(sample, family) {
-			continue
-		}
-		var name string
-		if _, err := fmt.Sscanf(sample, pattern, &name); err == nil {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 // wait is the mean wait in a mailbox, 0 if nothing came through it.
@@ -175,12 +158,4 @@ func (f Flow) role() string {
 		return "leader"
 	}
 	return "follower"
-}
-
-// server returns the version of the member that was scraped.
-func (r readings) server() string {
-	if builds := labelValues(r, "sluice_build_info{build=%q"); len(builds) > 0 {
-		return builds[0]
-	}
-	return "etcd " + strings.Join(labelValues(r, "etcd_server_version{server_version=%q}"), "")
 }

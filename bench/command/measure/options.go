@@ -53,7 +53,7 @@ func (o *options) running() bool { return len(o.remote.Endpoints) > 0 }
 // the parsed flags.
 func (o *options) register(f *flags.Set, runningWorkload string) (finish func() error) {
 	workload := f.String("workload", "put", "`name` of a workload, as listed above")
-	f.IntVar(&o.spec.Clients, "clients", 64, "`number` of concurrent requests")
+	f.IntVar(&o.spec.Clients, "clients", 64, "`number` of concurrent requests. A replay at a --speed has up to 1024")
 	f.IntVar(&o.conns, "conns", 8, "`number` of connections, spread over the members")
 	f.IntVar(&o.spec.Ops, "ops", 40000, "`number` of operations in a run")
 	f.IntVar(&o.spec.Size, "size", 256, "value size in `bytes`")

@@ -29,6 +29,8 @@ const (
 	trialDefault    = 5 * time.Second
 	// keptUpShare is the least part of the due requests and events that a passing trial has.
 	keptUpShare = 0.9
+	// pacedClients is high enough that a slow server limits a paced replay, and the number of clients does not.
+	pacedClients = 1024
 )
 
 // replayOptions are those of --replay.
@@ -55,6 +57,9 @@ func (o *options) registerSpeed(f *flags.Set) (finish func() error) {
 	f.DurationVar(&o.replay.latency, "latency", 100*time.Millisecond, "the `p99` that --speed max allows")
 	return func() (err error) {
 		o.replay.search = *speed == "max"
+		if o.replay.file != "" && !f.Given("clients") {
+			o.spec.Clients = pacedClients
+		}
 		switch {
 		case o.replay.file == "" && f.Given("speed"):
 			return errors.New("--speed requires --replay")
@@ -95,6 +100,10 @@ func (o *options) loadReplay(f *flags.Set) error {
 	const quotaDefault, headroom = 2 << 30, 4
 	if room := headroom * (r.StoredBytes + 256*int64(r.StoredKeys)); !o.running() && room > quotaDefault {
 		o.extra = slices.Insert(o.extra, 0, fmt.Sprint("--quota-backend-bytes=", room))
+	}
+	const requestDefault, requestSlack = 1536 << 10, 256 << 10
+	if size := r.ValueMax + requestSlack; !o.running() && size > requestDefault {
+		o.extra = slices.Insert(o.extra, 0, fmt.Sprint("--max-request-bytes=", size))
 	}
 	return err
 }

@@ -43,17 +43,21 @@ func (t *target) fit(ctx context.Context, w builtin.Workload) (builtin.Spec, err
 	if spec.Duration == 0 {
 		return spec, t.remote.CheckQuota(ctx, t.session.Cluster, growth(spec.Ops))
 	}
+	opsMin := spec.Clients
+	if spec.Speed > 0 { // the clients of a paced replay are only an upper bound
+		opsMin = 1
+	}
 	for _, d := range t.daemons {
 		room, each := t.remote.Room(ctx, t.session.Cluster, d.Client)-growth(0), growth(1)-growth(0)
 		if each > 0 && room/each < float64(spec.Ops) {
-			spec.Ops = max(spec.Clients, int(room/each))
+			spec.Ops = max(opsMin, int(room/each))
 		}
 	}
 	remedy := "Reduce --keys or --size, or compact the cluster"
 	if t.replay.recording != nil {
 		remedy = "Replay on temporary members, or compact the cluster"
 	}
-	return spec, t.remote.CheckRoom(ctx, t.session.Cluster, growth(spec.Clients), remedy)
+	return spec, t.remote.CheckRoom(ctx, t.session.Cluster, growth(opsMin), remedy)
 }
 
 // secondLine describes one second of a run.

@@ -253,7 +253,7 @@ func (t *target) addCosts(r *Run, n float64, before, after []readings) {
 			r.Members = append(r.Members, f)
 		}
 	}
-	r.Parts, r.Server = breakdown(r.Mean, gained), after[0].server()
+	r.Parts, r.Server = breakdown(r.Mean, gained), process.ServerOf(after[0])
 	if others := gained.requests() - n; others > n/20 {
 		r.Others = others
 	}

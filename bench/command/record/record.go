@@ -20,6 +20,7 @@ import (
 	"sluice/bench/load/recording"
 	"sluice/bench/process"
 	"sluice/bench/report/term"
+	"sluice/internal/text"
 )
 
 const usage = `Usage: %[1]s record --endpoints URLS --out FILE [flags]
@@ -72,7 +73,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	}
 	summary, err := o.record(ctx, h, file)
 	if err == nil && builtin.OpsPerSecond(&recording.Recording{Summary: summary}) == 0 {
-		err = errors.New("no request was seen, so there is nothing to replay: record for longer")
+		err = fmt.Errorf("there is nothing to replay, because %s", text.Printable(whyEmpty(summary)))
 	}
 	err = errors.Join(err, file.Close())
 	if err != nil {
@@ -85,6 +86,18 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	w.Linef("To replay it on a temporary member:")
 	w.Command(append(strings.Fields(h.Bench), "--replay", o.out)...)
 	return w.Err()
+}
+
+func whyEmpty(s recording.Summary) string {
+	switch {
+	case s.Short != "":
+		return "no request was seen before the recording ended: " + s.Short
+	case s.Rates == nil:
+		return "no key was written, and the metrics could not be read: " + s.Unmetered
+	case s.Share == 0:
+		return "no key with this prefix was written, so its share of the reads is unknown: record a wider prefix"
+	}
+	return "no request was seen: record for longer"
 }
 
 func (o *options) record(ctx context.Context, h host.Host, file *os.File) (recording.Summary, error) {

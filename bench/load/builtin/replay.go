@@ -37,6 +37,7 @@ type replay struct {
 	r        *recording.Recording
 	model    recording.Model
 	values   string
+	readable []int32 // the keys that a read of one key chooses from
 	renewers []renewer
 
 	writes, bytes, events atomic.Int64
@@ -50,11 +51,12 @@ func Replay(r *recording.Recording) (Workload, error) {
 	if requests < 0.5 {
 		return Workload{}, errors.New("the recording has no requests to replay")
 	}
+	readable := r.SmallestKeys(model.ReadBytes)
 	return Workload{
 		Name: ReplayName, writeShare: float64(len(r.Writes)) / requests, recorded: r,
 		valueBytes: int(r.WrittenBytes)/max(len(r.Writes), 1) + 1,
 		prepare: func(ctx context.Context, j *Job) error {
-			return (&replay{Job: j, r: r, model: model, values: string(Noise(r.ValueMax))}).prepare(ctx)
+			return (&replay{Job: j, r: r, model: model, readable: readable, values: string(Noise(r.ValueMax))}).prepare(ctx)
 		},
 	}, nil
 }
@@ -182,7 +184,6 @@ func (p *replay) sendPaced(schedule *replaySchedule) {
 }
 
 func (p *replay) send(ctx context.Context, c *clientv3.Client, next replayed) (err error) {
-	randomKey := func() int32 { return rand.Int32N(int32(len(p.r.Keys))) }
 	switch {
 	case next.kind == replayWrite:
 		return p.write(ctx, c, next.writes)
@@ -193,12 +194,12 @@ func (p *replay) send(ctx context.Context, c *clientv3.Client, next replayed) (e
 	case len(p.r.Keys) == 0:
 		_, err = c.Get(ctx, p.session.Prefix)
 	case next.kind == replayFailedTxn:
-		key := p.key(randomKey())
+		key := p.key(rand.Int32N(int32(len(p.r.Keys))))
 		_, err = c.Txn(ctx).If(clientv3.Compare(clientv3.Version(key), "<", 0)).Then(clientv3.OpDelete(key)).Commit()
 	default:
 		n := min(int32(p.model.KeysPerRead+rand.Float64()), int32(len(p.r.Keys)))
 		if n <= 1 {
-			_, err = c.Get(ctx, p.key(randomKey()))
+			_, err = c.Get(ctx, p.key(p.readable[rand.IntN(len(p.readable))]))
 			break
 		}
 		first := rand.Int32N(int32(len(p.r.Keys)) - n + 1)

@@ -19,9 +19,10 @@ type renewals struct {
 	end context.CancelFunc
 }
 
-// startRenewers prepares a stream for each client, which is opened at its first renewal.
+// startRenewers prepares the streams, each of which is opened at its first renewal.
 func (p *replay) startRenewers(ctx context.Context) {
-	for i := range p.spec.Clients {
+	const streamsMax = 64
+	for i := range min(p.spec.Clients, streamsMax) {
 		conn := p.session.Conns[i%len(p.session.Conns)].ActiveConnection()
 		r := renewer{stream: make(chan renewals, 1), open: func() (s renewals, err error) {
 			streaming, end := context.WithCancel(ctx)

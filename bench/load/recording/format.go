@@ -86,6 +86,7 @@ type Rates struct {
 	Reads       float64 `json:"reads"`
 	Txns        float64 `json:"txns"`
 	PlainWrites float64 `json:"plain_writes"` // puts and deletions outside of transactions
+	Entries     float64 `json:"entries"`      // committed to the Raft log
 	Grants      float64 `json:"grants"`
 	Renewals    float64 `json:"renewals"`
 	Events      float64 `json:"events"` // delivered to watchers

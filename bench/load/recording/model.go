@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"sluice/bench/report/chart"
 	"sluice/internal/text"
 )
 
@@ -19,7 +20,8 @@ const (
 type Model struct {
 	Reads       float64
 	KeysPerRead float64
-	FailedTxns  float64 // transactions that made no revision
+	ReadBytes   float64 // of keys and values in a response, on average
+	FailedTxns  float64 // transactions that went through the log, but made no revision
 	Grants      float64
 	Renewals    float64
 	Conditional bool    // a write is a transaction with a comparison
@@ -35,10 +37,14 @@ func (r Summary) Model() Model {
 	}
 	rates, writes := r.Rates, float64(r.Events)
 	revisions := float64(r.Revisions) / r.Seconds
+	allRevisions := revisions / max(r.Share, 1e-9)
+	idleTxns := min(max(rates.Txns+rates.PlainWrites-allRevisions, 0), rates.Txns)
+	failedTxns := min(max(rates.Entries-allRevisions-rates.Grants, 0), idleTxns) // the others only read
 	m := Model{
-		Reads: r.Share * rates.Reads, Grants: r.Share * rates.Grants, Renewals: r.Share * rates.Renewals,
-		Conditional: rates.Txns > rates.PlainWrites, Watchers: int(min(r.Share*rates.Watchers+0.5, watchersMax)),
-		FailedTxns: r.Share * min(max(rates.Txns+rates.PlainWrites-revisions/max(r.Share, 1e-9), 0), rates.Txns),
+		Reads: r.Share * (rates.Reads + idleTxns - failedTxns), FailedTxns: r.Share * failedTxns,
+		Grants: r.Share * rates.Grants, Renewals: r.Share * rates.Renewals,
+		Conditional: rates.Txns-idleTxns+failedTxns > rates.PlainWrites,
+		Watchers:    int(min(r.Share*rates.Watchers+0.5, watchersMax)),
 	}
 	sent := r.Share*rates.SentBytes - headerBytes*(revisions+m.Reads+m.FailedTxns+m.Grants+m.Renewals)
 	if writes > 0 {
@@ -51,18 +57,12 @@ func (r Summary) Model() Model {
 			sent -= eventBytes
 		}
 	}
-	if m.Reads > 0 && r.StoredKeys > 0 {
-		perKey := float64(r.StoredBytes)/float64(r.StoredKeys) + keyBytes
-		m.KeysPerRead = min(max(sent/m.Reads/perKey, 1), float64(r.StoredKeys))
+	if m.Reads > 0 {
+		perKey := float64(r.StoredBytes)/float64(max(r.StoredKeys, 1)) + keyBytes
+		m.KeysPerRead = max(min(sent/m.Reads/perKey, float64(r.StoredKeys)), 1)
+		m.ReadBytes = sent/m.Reads - keyBytes
 	}
 	return m
-}
-
-func number(n float64) string {
-	if n >= 100 {
-		return fmt.Sprintf("%.0f", n)
-	}
-	return fmt.Sprintf("%.2g", n)
 }
 
 // Describe says in sentences what was recorded, and what a replay adds or assumes.
@@ -96,9 +96,11 @@ func (r Summary) modelled() []string {
 	lines := []string{
 		fmt.Sprintf("Modelled, because metrics show no keys of reads: %s linearizable reads a second, each of %s random "+
 			"keys, %s lease grants and %s renewals a second, and %d watchers, of which %s get each write.",
-			number(m.Reads), number(m.KeysPerRead), number(m.Grants), number(m.Renewals), m.Watchers, number(m.FanOut)),
+			chart.Number(m.Reads), chart.Number(m.KeysPerRead), chart.Number(m.Grants), chart.Number(m.Renewals),
+			m.Watchers, chart.Number(m.FanOut)),
 		fmt.Sprintf("Modelled, because a watch shows no comparisons: writes are %s, and %s transactions a second fail "+
-			"their comparison.", cmp.Or(map[bool]string{true: "conditional"}[m.Conditional], "unconditional"), number(m.FailedTxns)),
+			"their comparison.", cmp.Or(map[bool]string{true: "conditional"}[m.Conditional], "unconditional"),
+			chart.Number(m.FailedTxns)),
 		always,
 	}
 	if r.Partial {

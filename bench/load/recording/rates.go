@@ -1,12 +1,13 @@
 package recording
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
+
+	"sluice/bench/process"
 )
 
 // Scraper reads one member's metrics.
@@ -73,7 +74,8 @@ func (s sample) ratesSince(first sample) *Rates {
 		Events:    rate("etcd_debugging_mvcc_events_total", s.ownEvents-first.ownEvents),
 		SentBytes: rate("etcd_network_client_grpc_sent_bytes_total", s.ownBytes-first.ownBytes),
 		CPU:       rate("process_cpu_seconds_total", 0),
-		Server:    cmp.Or(label(s.members[0], `sluice_build_info{build="`), "etcd "+label(s.members[0], `etcd_server_version{server_version="`)),
+		Entries:   rate("etcd_server_proposals_committed_total", 0) / float64(len(s.members)),
+		Server:    process.ServerOf(s.members[0]),
 	}
 	var before float64
 	for i, m := range s.members {
@@ -85,15 +87,4 @@ func (s sample) ratesSince(first sample) *Rates {
 		r.Events = 0
 	}
 	return r
-}
-
-// label returns the value of the label with which prefix ends, in any series that has it.
-func label(metrics map[string]float64, prefix string) string {
-	for series := range metrics {
-		if rest, found := strings.CutPrefix(series, prefix); found {
-			value, _, _ := strings.Cut(rest, `"`)
-			return value
-		}
-	}
-	return ""
 }

@@ -27,6 +27,9 @@ import (
 // sampleEvery is how often the metrics are read, so that a recording that ends early has rates too.
 const sampleEvery = 10 * time.Second
 
+// interruptGrace is how long the member has for its last responses after an interrupt.
+const interruptGrace = 6 * time.Second
+
 // Source is what Record reads. It never writes there.
 type Source struct {
 	Conn        *grpc.ClientConn
@@ -122,6 +125,7 @@ func (r *recorder) watch(interrupt context.Context) (Summary, error) {
 		return Summary{}, fmt.Errorf("watch the keys: %w", cmp.Or(context.Cause(ctx), rpctypes.Error(err)))
 	}
 	r.began = time.Now()
+	defer context.AfterFunc(interrupt, func() { time.AfterFunc(interruptGrace, func() { end(errSilent) }) })()
 	var summary Summary
 	var sampling sync.WaitGroup
 	sampling.Go(func() {

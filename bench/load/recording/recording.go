@@ -33,6 +33,23 @@ type Write struct {
 // Length returns the time that the writes cover.
 func (r Summary) Length() time.Duration { return time.Duration(r.Seconds * float64(time.Second)) }
 
+// SmallestKeys returns the indexes of as many of the smallest keys as have a mean size of up to bytes, and at least one.
+func (r *Recording) SmallestKeys(bytes float64) []int32 {
+	size := func(i int32) int { return len(r.Keys[i].Name) + int(r.Keys[i].Size) }
+	keys, sum := make([]int32, len(r.Keys)), 0
+	for i := range keys {
+		keys[i] = int32(i)
+	}
+	slices.SortFunc(keys, func(a, b int32) int { return size(a) - size(b) })
+	for n, i := range keys {
+		sum += size(i)
+		if n > 0 && float64(sum) > bytes*float64(n+1) {
+			return keys[:n]
+		}
+	}
+	return keys
+}
+
 // builder collects the lines of a file.
 type builder struct {
 	Recording
@@ -62,7 +79,8 @@ func (b *builder) checkSummary() error {
 	const rateMax = 1e12
 	numbers := []float64{b.Share}
 	if r := b.Rates; r != nil {
-		numbers = append(numbers, r.Reads, r.Txns, r.PlainWrites, r.Grants, r.Renewals, r.Events, r.SentBytes, r.Watchers)
+		numbers = append(numbers, r.Reads, r.Txns, r.PlainWrites, r.Entries, r.Grants, r.Renewals, r.Events, r.SentBytes,
+			r.Watchers)
 	}
 	if b.Seconds < 0 || b.Seconds > 2*DurationMax.Seconds() || slices.Min(numbers) < 0 || slices.Max(numbers) > rateMax ||
 		len(b.Writes) > 0 && b.Writes[len(b.Writes)-1].At > b.Length()+time.Millisecond {
