@@ -54,7 +54,9 @@ func (r *StageResults) caveats(before *StageResults) (lines []string) {
 		}
 	}
 	differs("member flags", strings.Join(before.Flags, " "), strings.Join(r.Flags, " "))
-	differs("recording", before.Recorded.Format(time.DateTime), r.Recorded.Format(time.DateTime))
+	if !before.Recorded.IsZero() && !r.Recorded.IsZero() {
+		differs("recording", before.Recorded.Format(time.DateTime), r.Recorded.Format(time.DateTime))
+	}
 	if before.Length != "" {
 		differs("endpoints", strings.Join(before.Endpoints, ","), strings.Join(r.Endpoints, ","))
 		differs("length", before.Length, r.Length)

@@ -20,7 +20,7 @@ const (
 type Model struct {
 	Reads       float64
 	KeysPerRead float64
-	ReadBytes   float64 // of keys and values in a response, on average
+	ReadBytes   float64 // in a response, on average
 	FailedTxns  float64 // transactions that went through the log, but made no revision
 	Grants      float64
 	Renewals    float64
@@ -39,7 +39,8 @@ func (r Summary) Model() Model {
 	revisions := float64(r.Revisions) / r.Seconds
 	allRevisions := revisions / max(r.Share, 1e-9)
 	idleTxns := min(max(rates.Txns+rates.PlainWrites-allRevisions, 0), rates.Txns)
-	failedTxns := min(max(rates.Entries-allRevisions-rates.Grants, 0), idleTxns) // the others only read
+	// The others only read. A lease takes one entry for its grant, and one for its end.
+	failedTxns := min(max(rates.Entries-allRevisions-2*rates.Grants, 0), idleTxns)
 	m := Model{
 		Reads: r.Share * (rates.Reads + idleTxns - failedTxns), FailedTxns: r.Share * failedTxns,
 		Grants: r.Share * rates.Grants, Renewals: r.Share * rates.Renewals,
@@ -60,7 +61,7 @@ func (r Summary) Model() Model {
 	if m.Reads > 0 {
 		perKey := float64(r.StoredBytes)/float64(max(r.StoredKeys, 1)) + keyBytes
 		m.KeysPerRead = max(min(sent/m.Reads/perKey, float64(r.StoredKeys)), 1)
-		m.ReadBytes = sent/m.Reads - keyBytes
+		m.ReadBytes = sent / m.Reads
 	}
 	return m
 }

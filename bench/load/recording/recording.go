@@ -33,7 +33,8 @@ type Write struct {
 // Length returns the time that the writes cover.
 func (r Summary) Length() time.Duration { return time.Duration(r.Seconds * float64(time.Second)) }
 
-// SmallestKeys returns the indexes of as many of the smallest keys as have a mean size of up to bytes, and at least one.
+// SmallestKeys returns the indexes of as many of the smallest keys as have a mean size of up to bytes. That figure is
+// only an estimate, so it also returns those that are nearly as small as the smallest.
 func (r *Recording) SmallestKeys(bytes float64) []int32 {
 	size := func(i int32) int { return len(r.Keys[i].Name) + int(r.Keys[i].Size) }
 	keys, sum := make([]int32, len(r.Keys)), 0
@@ -43,7 +44,7 @@ func (r *Recording) SmallestKeys(bytes float64) []int32 {
 	slices.SortFunc(keys, func(a, b int32) int { return size(a) - size(b) })
 	for n, i := range keys {
 		sum += size(i)
-		if n > 0 && float64(sum) > bytes*float64(n+1) {
+		if float64(sum) > max(bytes, 1.5*float64(size(keys[0])))*float64(n+1) {
 			return keys[:n]
 		}
 	}

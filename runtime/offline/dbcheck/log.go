@@ -17,8 +17,6 @@ const (
 	LogSound
 )
 
-func (s LogState) String() string { return [...]string{"missing", "damaged", "torn", "sound"}[s] }
-
 // Log describes a write-ahead log.
 type Log struct {
 	State LogState

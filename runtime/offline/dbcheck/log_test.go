@@ -61,7 +61,7 @@ func TestCheckLogTellsATornWriteFromDamage(t *testing.T) {
 
 		log, err := CheckLog(dir, wal.Snapshot{})
 		if err != nil || log.State != want || log.Cause == nil {
-			t.Errorf("hole in entry %s: %+v, %v; want %s", entry, log, err, want)
+			t.Errorf("hole in entry %s: %+v, %v; want the state %d", entry, log, err, want)
 		}
 		if after, _ := os.ReadFile(path); !bytes.Equal(after, content) {
 			t.Errorf("hole in entry %s: the segment was modified", entry)

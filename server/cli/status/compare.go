@@ -136,6 +136,8 @@ func (s *survey) compareBy(
 	switch {
 	case len(compacted) > 1:
 		return nil, errCompacting
+	case len(groups) > 1 && s.wasEmpty(ctx, members[0], digests[0].compacted):
+		return s.compareBy(ctx, revision, "keys and values", members, s.hashKeys)
 	case len(groups) > 1:
 		found = append(found, condition.Mismatch.Bad("The members' %s differ at revision %d. The hash is %s.",
 			subject, revision, strings.Join(groups, ", but ")))
@@ -147,6 +149,16 @@ func (s *survey) compareBy(
 			Text: fmt.Sprintf("The %s agree at revision %d. The hash is %s.", subject, revision, groups[0])})
 	}
 	return found, nil
+}
+
+// wasEmpty reports whether m had no keys at the revision of its last compaction. The hash of its history then depends
+// on how far that compaction has got.
+func (s *survey) wasEmpty(ctx context.Context, m *surveyed, compacted int64) bool {
+	ctx, cancel := context.WithTimeout(s.authorized(ctx, m), s.timeout)
+	defer cancel()
+	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: compacted, CountOnly: true, Serializable: true}
+	got, err := pb.NewKVClient(m.conn).Range(ctx, all)
+	return compacted > 0 && err == nil && got.Count == 0
 }
 
 // onceCaughtUp waits for up to the timeout until the member has the revision.

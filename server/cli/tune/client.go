@@ -2,7 +2,6 @@ package tune
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -14,31 +13,18 @@ import (
 )
 
 // Target says how to reach a cluster.
-type Target struct {
-	// Endpoints are client URLs. The first that supports a request serves it. One without a scheme uses https if TLS
-	// is set, and http otherwise. Without endpoints, the admin socket of DataDir is used. If TLS is set or
-	// an endpoint uses https, credentials are sent only over TLS.
-	Endpoints []string
-	DataDir   string
-
-	TLS                   *tls.Config
-	User, Password, Token string   // of root, if authentication is enabled
-	Flags                 []string // the TLS flags of sluice tune that printed commands need, such as --cacert FILE
-}
+type Target = adminclient.Target
 
 // Client reads and changes the settings of a cluster's members and fetches advice. It is not safe for concurrent use.
 type Client struct{ conn *adminclient.Client }
 
-// NewClient checks t. It does not connect.
+// NewClient checks t, and does not connect. If t has TLS or an https endpoint, credentials are sent only over TLS.
 func NewClient(t Target) (*Client, error) {
-	request := connflags.TLSRequestIn(t.Endpoints)
+	t.TLSRequest = connflags.TLSRequestIn(t.Endpoints)
 	if t.TLS != nil {
-		request = "the TLS configuration"
+		t.TLSRequest = "the TLS configuration"
 	}
-	return newClient(adminclient.Target{
-		Endpoints: t.Endpoints, DataDir: t.DataDir, TLS: t.TLS, User: t.User, Password: t.Password, Token: t.Token,
-		Flags: t.Flags, TLSRequest: request,
-	})
+	return newClient(t)
 }
 
 func newClient(t adminclient.Target) (*Client, error) {

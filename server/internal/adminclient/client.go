@@ -17,13 +17,15 @@ import (
 	"sluice/server/internal/adminsocket"
 )
 
-// Target says how to reach a cluster. tune.Target documents the first group of fields.
+// Target says how to reach a cluster.
 type Target struct {
+	// Endpoints are client URLs. The first that supports a request serves it. One without a scheme uses https if TLS
+	// is set, and http otherwise. Without endpoints, the admin socket of DataDir is used.
 	Endpoints             []string
 	DataDir               string
 	TLS                   *tls.Config
-	User, Password, Token string
-	Flags                 []string
+	User, Password, Token string   // of root, if authentication is enabled
+	Flags                 []string // the TLS flags that printed commands need, such as --cacert FILE
 
 	TLSRequest  connflags.TLSRequest // keeps the credentials from URLs without TLS
 	TLSOptional bool                 // TLS is for https URLs only, and does not rule out plain HTTP
