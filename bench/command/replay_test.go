@@ -2,6 +2,7 @@ package command_test
 
 import (
 	"compress/gzip"
+	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -17,6 +19,7 @@ import (
 	"sluice/bench/load/recording"
 	"sluice/bench/process"
 	"sluice/bench/report/saved"
+	"sluice/internal/sleep"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
@@ -182,9 +185,12 @@ func TestRepeatedDeletionsFitARequestAndTheQuota(t *testing.T) {
 func TestReplayTakesTheLargeValuesThatItsSourceTook(t *testing.T) {
 	t.Parallel()
 	d := startMember(t, need.Sluice(t), "--max-request-bytes=4000000")
-	p, file := startRecording(t, d, "--duration", "2s")
-	_, err := connect(t, d).Put(t.Context(), "large", strings.Repeat("v", 3_000_000))
+	c := connect(t, d)
+	_, err := c.Put(t.Context(), "large", strings.Repeat("v", 3_000_000))
 	must(t, err)
+	p, file := startRecording(t, d)
+	sendTraffic(t, d, c, p)
+	must(t, p.cmd.Process.Signal(syscall.SIGINT))
 	p.finish(0)
 	wantAll(t, start(t, nil, "bench", "--replay", file).finish(0), "KiB written")
 }
@@ -192,10 +198,18 @@ func TestReplayTakesTheLargeValuesThatItsSourceTook(t *testing.T) {
 func TestEmptyRecordingSaysWhy(t *testing.T) {
 	t.Parallel()
 	d := startMember(t, need.Sluice(t))
-	p, _ := startRecording(t, d, "--prefix", "/quiet/", "--duration", "3s")
-	_, err := connect(t, d).Put(t.Context(), "/other", "v")
-	must(t, err)
+	c := connect(t, d)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go func() {
+		for sleep.For(ctx, 20*time.Millisecond) {
+			_, _ = c.Put(ctx, "/other", "v") // any one of them will do
+		}
+	}()
+	p := start(t, nil, "bench", "record", "--endpoints", d.Client, "--out", filepath.Join(t.TempDir(), "quiet.rec"),
+		"--prefix", "/quiet/", "--duration", "3s")
 	wantAll(t, p.finish(1), "record a wider prefix")
+	d = startMember(t, need.Sluice(t))
 	p, _ = startRecording(t, d, "--command-timeout", "1h")
 	must(t, d.Signal(syscall.SIGSTOP))
 	must(t, p.cmd.Process.Signal(syscall.SIGINT))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,4 +77,26 @@ func TestEtcdAndTheLastReleaseStartBesideAHistory(t *testing.T) {
 		startAs(t, d, program)
 	}
 	awaitHistory(t, d, lastHour, `m1 started Sluice.* m1 is stopping.* m1 started Sluice`)
+}
+
+func TestMemberThatWaitsLongForItsFirstDataSurvives(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := testkit.StartCluster(t, testkit.Spec{Size: 1, Flags: []string{"--snapshot-count=10", "--snapshot-catchup-entries=5"}})
+	client := connect(t, "", c.Members[0])
+	for range 300 {
+		putRevision(t, client, "k")
+	}
+	learner, err := c.Announce(bounded(t), testkit.Sluice(t), true)
+	check(t, err)
+	learner.Extra = append(learner.Extra, "--listen-peer-urls=http://127.0.0.1:0") // no snapshot can reach it
+	check(t, learner.Spawn())
+	eventually(t, func(context.Context) error { return errOf(runSluice(t, "tune", "--data-dir", learner.Dir)) })
+	time.Sleep(8 * time.Second) // the history begins after 5 s
+	for _, command := range []string{"status", "status --since 1h", "status --at 1s", "top", "tune --advise"} {
+		out, err := runSluice(t, append(strings.Fields(command), "--data-dir", learner.Dir, "--timeout", "2s")...)
+		if strings.Contains(fmt.Sprint(out, err, learner.Log()), "panic") || learner.HasExited() {
+			t.Fatalf("%s: %s, %v\n%s", command, out, err, learner.Log())
+		}
+	}
 }

@@ -42,11 +42,6 @@ func (c *core) found(responses []response, before []members.Member) step {
 		s.detail = "Last errors: " + strings.Join(causes, "; ")
 		return s
 	}
-	if slices.ContainsFunc(all, applicant.lacksRoles) {
-		for i := range all { // release 0.7.0 knows no roles, and all must agree on the founder
-			all[i].Role = ""
-		}
-	}
 	founder := slices.MinFunc(all, votersFirst)
 	for i, a := range all[1:] {
 		setting := ""

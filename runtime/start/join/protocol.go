@@ -51,7 +51,6 @@ type applicant struct {
 	List     string `json:"list"`               // --initial-cluster in canonical form
 	Progress string `json:"progress,omitempty"` // of the founder's restore
 
-	// Release 0.7.0 has none of these.
 	Role        announce.Role `json:"role,omitempty"` // empty for a voter
 	LearnersMax int           `json:"learnersMax,omitempty"`
 	Source      string        `json:"source,omitempty"`  // --initial-restore, unless that is latest
@@ -63,9 +62,6 @@ type applicant struct {
 	// Release 0.10.0 lacks this. It follows the member's name, and says why its archive may not be empty.
 	ArchiveObstacle string `json:"archiveObstacle,omitempty"`
 }
-
-// lacksRoles reports whether a runs release 0.7.0, which also lists no backups.
-func (a applicant) lacksRoles() bool { return a.Backups == nil && a.LearnersMax == 0 }
 
 // backups is what a member has found in its --backup-dir.
 type backups struct {

@@ -48,7 +48,6 @@ func savedObstacle(all []applicant) string {
 		switch {
 		case a.ArchiveObstacle != "":
 			return a.Name + " " + a.ArchiveObstacle
-		case a.lacksRoles():
 		case a.Backups == nil:
 			return a.Name + " has not listed its --backup-dir yet"
 		case len(a.Backups.Newest) > 0:

@@ -36,6 +36,7 @@ type fakeCluster struct {
 	losses  float64
 	symptom statuspage.Symptoms
 	looks   int
+	joining atomic.Bool // no member knows any member; not guarded
 }
 
 type fakeMember struct {
@@ -109,6 +110,9 @@ func (m *fakeMember) start() {
 }
 
 func (c *fakeCluster) known() (list []statuspage.Known) {
+	if c.joining.Load() {
+		return nil
+	}
 	for _, m := range c.members {
 		list = append(list, statuspage.Known{ID: m.id, Name: m.name()})
 	}
@@ -162,7 +166,7 @@ func (m *fakeMember) Look(_ context.Context, window time.Duration) statuspage.Re
 		c.Advice = &advice.Advice{Bottleneck: advice.CPU, Summary: "Lists are the limit.", Client: "the user batch"}
 	}
 	r := statuspage.Report{Cluster: c, Tuning: map[string]*statuspage.Tuning{}}
-	for _, other := range m.members {
+	for _, other := range m.members[:len(m.known())] {
 		member := statuspage.Member{ID: fmt.Sprint(other.id), Name: other.name()}
 		if other.history == nil {
 			down := condition.About(member.ID, member.Name, condition.Unreachable.Bad("{member} is not connected."))

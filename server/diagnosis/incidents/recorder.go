@@ -80,8 +80,13 @@ type openMinute struct {
 	events   []event.Event
 }
 
-// Record adds minutes to the history until ctx ends. Call it once.
+// Record adds minutes to the history until ctx ends. Call it once. A defect in it ends the recording, not the member.
 func (h *History) Record(ctx context.Context, m Member) {
+	defer func() {
+		if v := recover(); v != nil {
+			h.log.Error("the incident history has stopped after a panic", zap.Any("error", v), zap.Stack("stack"))
+		}
+	}()
 	now := time.Now()
 	r := &recorder{History: h, Member: m, queue: make(chan []byte, queuedMax), started: now, ticked: now, wall: h.now()}
 	r.open = openMinute{at: r.wall.Truncate(time.Minute), began: now}
@@ -93,6 +98,13 @@ func (h *History) Record(ctx context.Context, m Member) {
 		defer close(written)
 		h.write(r.queue)
 	}()
+	defer func() {
+		close(r.queue)
+		select {
+		case <-written:
+		case <-time.After(stopWait):
+		}
+	}()
 	tick := periodic.NewTicker(time.Second)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -102,16 +114,16 @@ func (h *History) Record(ctx context.Context, m Member) {
 		case <-ctx.Done():
 		}
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
-	defer cancel()
-	r.count(r.Page.Look(last, r.window()), false)
-	r.finish()
-	close(r.queue)
-	select {
-	case <-written:
-	case <-time.After(stopWait):
+	if !r.joining() {
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
+		defer cancel()
+		r.count(r.Page.Look(last, r.window()), false)
+		r.finish()
 	}
 }
+
+// joining reports whether the member still waits for its first data. Until then, it knows no cluster to describe.
+func (r *recorder) joining() bool { return r.open.kept == nil && len(r.peers.Members()) == 0 }
 
 // write stores frames until the queue is closed. It logs only the first of a series of failures.
 func (h *History) write(queue <-chan []byte) {
@@ -146,7 +158,7 @@ func (r *recorder) tick(ctx context.Context) {
 	}
 	starting := up < startGrace && (standing.Leader == 0 || standing.LostPeers > 0 || standing.Members == nil)
 	ends := !wall.Truncate(time.Minute).Equal(r.open.at)
-	if starting || !r.schedule.due(up, symptoms) && !ends && r.tally.processes != nil && r.silences != 1 {
+	if starting || !r.schedule.due(up, symptoms) && !ends && r.tally.processes != nil && r.silences != 1 || r.joining() {
 		return
 	}
 	report := r.Page.Look(ctx, r.window())

@@ -1,6 +1,7 @@
 package incidents
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -10,6 +11,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"go.uber.org/zap"
+	logobserver "go.uber.org/zap/zaptest/observer"
 
 	"sluice/internal/condition"
 	"sluice/internal/event"
@@ -45,6 +49,42 @@ func TestHealthyHourHasNoIncidentAndOneLookAMinute(t *testing.T) {
 		}
 		if starts := texts(got.Events, event.Start); len(starts) != 3 || c.looks > 3*63 {
 			t.Errorf("starts: %q; looks: %d", starts, c.looks)
+		}
+	})
+}
+
+func TestJoiningMemberRecordsOnceItKnowsTheCluster(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *fakeCluster) {
+		c.joining.Store(true)
+		c.startAll()
+		wait.Advance(3 * time.Minute)
+		c.members[0].stop()
+		c.members[0].start()
+		if c.looks > 0 {
+			t.Errorf("%d looks at an unknown cluster", c.looks)
+		}
+		c.joining.Store(false)
+		wait.Advance(5 * time.Minute)
+		if got := c.members[1].since(3 * time.Minute); len(got.Points) < 3 || len(got.Incidents) > 0 {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+// defectivePage panics at each look.
+type defectivePage struct{ *fakeMember }
+
+func (defectivePage) Look(context.Context, time.Duration) statuspage.Report { panic("a defect") }
+
+func TestDefectInALookIsLoggedAndEndsOnlyTheRecording(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *fakeCluster) {
+		c.startAll()
+		m := c.members[0]
+		core, logs := logobserver.New(zap.ErrorLevel)
+		h := New(t.TempDir(), statuspage.Peers{Self: m.id, Members: m.known, Call: m.call}, zap.New(core))
+		h.Record(t.Context(), Member{Page: defectivePage{m}, Events: new(event.Log), Standing: m.standing})
+		if logs.FilterMessageSnippet("panic").Len() != 1 {
+			t.Errorf("logged %v", logs.All())
 		}
 	})
 }
