@@ -41,6 +41,7 @@ type load struct {
 	compared atomic.Int64 // hash comparisons that included every member
 	renewed  atomic.Int64
 	churned  atomic.Int64
+	failures sync.Map // the last error of each part, by its counter
 }
 
 func startLoad(t *testing.T, c *process.Cluster) *load {
@@ -64,8 +65,11 @@ func startLoad(t *testing.T, c *process.Cluster) *load {
 		workers.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
 				attempt, done := context.WithTimeout(ctx, attemptTimeout)
-				if step(attempt, n) == nil {
+				err := step(attempt, n)
+				if err == nil {
 					successes.Add(1)
+				} else {
+					l.failures.Store(successes, err)
 				}
 				done()
 				time.Sleep(pause)
@@ -146,7 +150,8 @@ func (l *load) awaitProgress() {
 	for name, counter := range counters {
 		eventually(l.t, func(context.Context) error {
 			if got := counter.Load(); got < want[name] {
-				return fmt.Errorf("%s stopped at %d", name, got)
+				last, _ := l.failures.Load(counter)
+				return fmt.Errorf("%s stopped at %d; the last error: %v", name, got, last)
 			}
 			return nil
 		})
