@@ -55,8 +55,12 @@ func TestPageExplainsAFullDatabase(t *testing.T) {
 	}
 	awaitText(t, b, "#findings [data-kind=alarm]", `NOSPACE is raised for m\d[^]*Runbook[^]*compact[^]*alarm disarm`)
 	awaitText(t, b, "#health [data-name=m1]", `rejects writes`)
-	if page := text(t, b, "main"); strings.Count(page, "NOSPACE") != 1 {
-		t.Errorf("the alarm is not listed once: %s", page)
+	// The history names the alarm too, as an event and as an incident.
+	awaitText(t, b, "#incidents", `NOSPACE`)
+	const outsideTheHistory = `(count => count("main") - count("#chart-marks") - count("#incidents"))(
+		part => document.querySelector(part).innerText.split("NOSPACE").length - 1)`
+	if eval[int](t, b, outsideTheHistory) != 1 {
+		t.Errorf("the alarm is not listed once: %s", text(t, b, "main"))
 	}
 	b.as(t, look{"pipeline-full", 1440, 1000, false, "light"})
 	b.as(t, look{"pipeline-full-phone", 390, 844, true, "dark"})
