@@ -158,7 +158,9 @@ type expireOut struct{ m *Member }
 // a successor may not, however fresh its clock.
 type standing struct{ m *Member }
 
-func (s standing) Fresh() bool { return s.m.replicate.LeaderTerm() != 0 && s.m.replicate.Fresh() }
+func (s standing) Fresh(term uint64) bool {
+	return term != 0 && s.m.replicate.LeaderTerm() == term && s.m.replicate.Fresh()
+}
 
 // Revoke takes all or nothing: one message, so that the pace does not hang on the mailbox's size.
 func (e expireOut) Revoke(term uint64, ids []int64) int {

@@ -15,9 +15,9 @@ import (
 
 // Standing is what expire asks of replicate. Any goroutine may be asked.
 type Standing interface {
-	// Fresh says that this member leads as far as it knows, and that its knowledge is fresh: its last tick
-	// is at most three ticks old, and no freeze went unconfirmed.
-	Fresh() bool
+	// Fresh says that this member leads in term as far as it knows, and that its knowledge is fresh: its last tick
+	// is at most three ticks old, and no freeze went unconfirmed. While apply lags, the stage's term can be outdated.
+	Fresh(term uint64) bool
 }
 
 // Out is where the stage's decisions go. Nothing here but Barrier may wait.
@@ -250,7 +250,7 @@ func (s *Stage) turn() error {
 
 // step works on one batch of messages and on a flagged Tick, then hands over what the core has decided.
 func (s *Stage) step(batch []Inbound) {
-	in, now, fresh := tracing.Clock(), s.core.clock.advance(s.cfg.Now()), s.cfg.Standing.Fresh()
+	in, now, fresh := tracing.Clock(), s.core.clock.advance(s.cfg.Now()), s.cfg.Standing.Fresh(s.core.term)
 	for _, m := range batch {
 		switch m := m.(type) {
 		case confirmedMsg:

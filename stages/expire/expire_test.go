@@ -23,9 +23,11 @@ type world struct {
 
 	mu       sync.Mutex
 	fresh    bool
-	refuse   bool  // take nothing
-	lose     bool  // take, and forget
-	barrier  error // what a read barrier says
+	term     uint64 // that Raft leads; lead sets it
+	applying func() // runs during a read barrier
+	refuse   bool   // take nothing
+	lose     bool   // take, and forget
+	barrier  error  // what a read barrier says
 	barriers int
 	revoked  map[int64]time.Duration
 	records  []Checkpoint
@@ -68,10 +70,10 @@ func (w *world) close() {
 	w.wg.Wait()
 }
 
-func (w *world) Fresh() bool {
+func (w *world) Fresh(term uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.fresh
+	return w.fresh && term == w.term
 }
 
 func (w *world) Revoke(_ uint64, ids []int64) int {
@@ -105,6 +107,11 @@ func (w *world) Checkpoint(_ uint64, cps []Checkpoint) bool {
 }
 
 func (w *world) Barrier(ctx context.Context) error {
+	var applying func()
+	w.set(func() { applying, w.applying = w.applying, nil })
+	if applying != nil {
+		applying()
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.barriers++
@@ -124,7 +131,10 @@ func (w *world) change(cs ...Change) {
 	}
 }
 
-func (w *world) lead(term uint64) { w.change(Change{Kind: Leading, Leads: true, Term: term}) }
+func (w *world) lead(term uint64) {
+	w.set(func() { w.term = term })
+	w.change(Change{Kind: Leading, Leads: true, Term: term})
+}
 
 // at returns when id was revoked.
 func (w *world) at(id int64) time.Duration {
@@ -173,6 +183,21 @@ func TestLeaseLivesItsTTL(t *testing.T) {
 		}
 		if _, _, err := w.stage.TimeToLive(t.Context(), 4); !errors.Is(err, ErrNotFound) {
 			t.Errorf("time to live of a dead lease: %v", err)
+		}
+	})
+}
+
+// The leader in between may have shortened the lease, and applying its term would discard the renewal.
+func TestReelectedLeaderRenewsNothingFromTheStateOfItsOldTerm(t *testing.T) {
+	both(t, func(t *testing.T, capacity int) {
+		w := newWorld(t, capacity, nil)
+		defer w.close()
+		w.lead(5)
+		w.change(Change{Kind: Granted, ID: 1, TTL: 30})
+		synctest.Wait()
+		w.set(func() { w.term, w.applying = 7, func() { w.change(Change{Kind: Leading, Term: 6}) } })
+		if ttl, err := w.stage.Renew(t.Context(), 1); !errors.Is(err, ErrNotPrimary) {
+			t.Errorf("renewed for %d s before term 6 was applied: %v", ttl, err)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,8 @@ func startLoad(t *testing.T, c *process.Cluster) *load {
 		l.targets = append(l.targets, &target{url: d.Client, app: connect(t, "app", d), root: connect(t, "root", d)})
 	}
 	all := connect(t, "app", c.Members...)
+	var lost error
+	lastRenewal := time.Now()
 	lease, err := all.Grant(bounded(t), 30)
 	check(t, err)
 	l.lease = lease.ID
@@ -82,7 +85,15 @@ func startLoad(t *testing.T, c *process.Cluster) *load {
 	repeat(20*time.Millisecond, &l.compared, func(ctx context.Context, _ int) error { return l.compareHashes(ctx) })
 	repeat(20*time.Millisecond, &l.churned, func(ctx context.Context, n int) error { return churnLease(ctx, all, n) })
 	repeat(20*time.Millisecond, &l.renewed, func(ctx context.Context, _ int) error {
-		return errOf(all.KeepAliveOnce(ctx, l.lease))
+		sent := time.Now()
+		_, err := all.KeepAliveOnce(ctx, l.lease)
+		switch {
+		case err == nil:
+			lastRenewal = sent
+		case errors.Is(err, rpctypes.ErrLeaseNotFound) && lost == nil:
+			lost = fmt.Errorf("the lease of 30 s was gone %v after its last renewal", time.Since(lastRenewal))
+		}
+		return cmp.Or(lost, err)
 	})
 	return l
 }
