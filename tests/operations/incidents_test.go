@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,7 +80,7 @@ func TestEtcdAndTheLastReleaseStartBesideAHistory(t *testing.T) {
 	awaitHistory(t, d, lastHour, `m1 started Sluice.* m1 is stopping.* m1 started Sluice`)
 }
 
-func TestMemberThatWaitsLongForItsFirstDataSurvives(t *testing.T) {
+func TestMemberThatWaitsLongForItsFirstDataSurvivesAndRestarts(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	c := testkit.StartCluster(t, testkit.Spec{Size: 1, Flags: []string{"--snapshot-count=10", "--snapshot-catchup-entries=5"}})
@@ -89,7 +90,8 @@ func TestMemberThatWaitsLongForItsFirstDataSurvives(t *testing.T) {
 	}
 	learner, err := c.Announce(bounded(t), testkit.Sluice(t), true)
 	check(t, err)
-	learner.Extra = append(learner.Extra, "--listen-peer-urls=http://127.0.0.1:0") // no snapshot can reach it
+	flags := learner.Extra
+	learner.Extra = append(slices.Clip(flags), "--listen-peer-urls=http://127.0.0.1:0") // no snapshot can reach it
 	check(t, learner.Spawn())
 	eventually(t, func(context.Context) error { return errOf(runSluice(t, "tune", "--data-dir", learner.Dir)) })
 	time.Sleep(8 * time.Second) // the history begins after 5 s
@@ -99,4 +101,9 @@ func TestMemberThatWaitsLongForItsFirstDataSurvives(t *testing.T) {
 			t.Fatalf("%s: %s, %v\n%s", command, out, err, learner.Log())
 		}
 	}
+	learner.Kill()
+	learner.Extra = flags
+	check(t, learner.Spawn())
+	awaitHistory(t, learner, lastHour, `m2 started Sluice`)
+	check(t, c.Promote(bounded(t), learner))
 }

@@ -205,6 +205,7 @@ func (c *Config) reopen(ctx context.Context, s *Storage) error {
 // resumeFirstStart continues a start that created the log but ended before its first entry. Such a log does not list
 // the members, so they are discovered again.
 func (c *Config) resumeFirstStart(ctx context.Context, s *Storage) error {
+	c.keptTerm = !s.HardState.IsZero()
 	f, err := c.discover(ctx)
 	if err != nil {
 		return err

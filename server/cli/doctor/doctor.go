@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"strings"
 
 	"sluice/internal/help"
 	"sluice/internal/text"
@@ -78,8 +77,8 @@ type options struct {
 func parse(args, environ []string) (o options, err error) {
 	flags := flag.NewFlagSet(Verb, flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	flags.StringVar(&o.dataDir, "data-dir", lookUp(environ, "ETCD_DATA_DIR"), "")
-	flags.StringVar(&o.walDir, "wal-dir", lookUp(environ, "ETCD_WAL_DIR"), "")
+	flags.StringVar(&o.dataDir, "data-dir", adminclient.Getenv(environ, "ETCD_DATA_DIR"), "")
+	flags.StringVar(&o.walDir, "wal-dir", adminclient.Getenv(environ, "ETCD_WAL_DIR"), "")
 	o.output.Register(flags)
 	switch err = flags.Parse(args); {
 	case err != nil:
@@ -89,13 +88,4 @@ func parse(args, environ []string) (o options, err error) {
 		err = errors.New("--data-dir is required")
 	}
 	return o, err
-}
-
-func lookUp(environ []string, name string) string {
-	for _, variable := range environ {
-		if value, ok := strings.CutPrefix(variable, name+"="); ok {
-			return value
-		}
-	}
-	return ""
 }

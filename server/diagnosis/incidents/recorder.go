@@ -123,7 +123,7 @@ func (h *History) Record(ctx context.Context, m Member) {
 }
 
 // joining reports whether the member still waits for its first data. Until then, it knows no cluster to describe.
-func (r *recorder) joining() bool { return r.open.kept == nil && len(r.peers.Members()) == 0 }
+func (r *recorder) joining() bool { return r.tally.processes == nil && len(r.peers.Members()) == 0 }
 
 // write stores frames until the queue is closed. It logs only the first of a series of failures.
 func (h *History) write(queue <-chan []byte) {
@@ -156,9 +156,13 @@ func (r *recorder) tick(ctx context.Context) {
 	if standing.LostPeers > 0 {
 		symptoms |= statuspage.LostPeer
 	}
+	if r.joining() {
+		r.started, r.open.at = now, wall.Truncate(time.Minute)
+		return
+	}
 	starting := up < startGrace && (standing.Leader == 0 || standing.LostPeers > 0 || standing.Members == nil)
 	ends := !wall.Truncate(time.Minute).Equal(r.open.at)
-	if starting || !r.schedule.due(up, symptoms) && !ends && r.tally.processes != nil && r.silences != 1 || r.joining() {
+	if starting || !r.schedule.due(up, symptoms) && !ends && r.tally.processes != nil && r.silences != 1 {
 		return
 	}
 	report := r.Page.Look(ctx, r.window())

@@ -64,8 +64,9 @@ func TestJoiningMemberRecordsOnceItKnowsTheCluster(t *testing.T) {
 			t.Errorf("%d looks at an unknown cluster", c.looks)
 		}
 		c.joining.Store(false)
+		joined := time.Now().Add(-time.Second).Truncate(time.Minute)
 		wait.Advance(5 * time.Minute)
-		if got := c.members[1].since(3 * time.Minute); len(got.Points) < 3 || len(got.Incidents) > 0 {
+		if got := c.members[1].since(time.Hour); len(got.Points) < 4 || got.First.Before(joined) || len(got.Incidents) > 0 {
 			t.Errorf("got %+v", got)
 		}
 	})

@@ -107,8 +107,11 @@ func (f *Flags) Parse(fs *flag.FlagSet, args, environ []string) (rest []string, 
 	return rest, nil
 }
 
-func (f *Flags) getenv(name string) string {
-	for _, pair := range f.environ {
+func (f *Flags) getenv(name string) string { return Getenv(f.environ, name) }
+
+// Getenv returns the value of a variable in a command's environment, or "".
+func Getenv(environ []string, name string) string {
+	for _, pair := range environ {
 		if n, v, _ := strings.Cut(pair, "="); n == name && v != "" {
 			return v
 		}
