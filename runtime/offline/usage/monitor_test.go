@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ func TestRecentWritesCoverTheLastMinuteSinceTheCompactionAndTheCatchUp(t *testin
 		changes, caughtUp := make(chan struct{}), make(chan struct{})
 		m.store.LeaderChanged = func() <-chan struct{} { return changes }
 		m.store.CatchUp = func(context.Context) bool { <-caughtUp; return true }
+		var revision atomic.Int64 // a member publishes it, because only one goroutine may use the store
+		m.store.Revision = revision.Load
 		go m.Run(t.Context())
 		want := func(seconds float64, writes int64) {
 			t.Helper()
@@ -42,6 +45,7 @@ func TestRecentWritesCoverTheLastMinuteSinceTheCompactionAndTheCatchUp(t *testin
 		run := func(seconds int) {
 			for range 2 * seconds {
 				s.put("new/k", 1)
+				revision.Store(s.Revision())
 				wait.Advance(time.Second / 2)
 			}
 		}
