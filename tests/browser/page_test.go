@@ -126,7 +126,7 @@ func TestPage(t *testing.T) {
 	heights := eval[[2]int](t, b, `["[data-view=overview]", "#incidents-panel"].map((s) => document.querySelector(s).offsetHeight)`)
 	t.Logf("the overview is %d pixels high, of which incidents take %d", heights[0], heights[1])
 	if heights[0]-heights[1] > 1000 {
-		t.Error("without them, it must fit 1000 pixels")
+		t.Errorf("the overview without its incidents is %d pixels high, want at most 1000", heights[0]-heights[1])
 	}
 	keyboard(t, b)
 	if wrong := b.faults(); len(wrong) > 0 {
