@@ -21,6 +21,7 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/clientconn"
 	"sluice/server/internal/unserved"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
@@ -55,7 +56,7 @@ type gateway struct {
 func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
 	codec := newRequestCodec(cfg.Logger)
 	codec.opsMax = cfg.TxnOpsMax
-	cfg.Conn = closingConn{releaseRelay{cfg.Conn}}
+	cfg.Conn = closingConn{cfg.Conn}
 	g := &gateway{cfg: cfg, codec: codec, lineMemory: wholeline.NewBudget(cfg.StreamBytesMax, cfg.Logger)}
 	g.mux = gwruntime.NewServeMux(
 		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, codec), gwruntime.WithErrorHandler(refuse),
@@ -120,6 +121,16 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	r.Body = &boundedBody{ReadCloser: http.MaxBytesReader(w, r.Body, g.cfg.BodyBytesMax)}
+	g.call(w, r, r.ProtoMajor == 1)
+}
+
+// call serves r. It lets the handlers of Unlock and Resign see at once that their client has hung up. An abandoned call
+// could otherwise release that client's next hold before the cancellation has followed it through the gateway.
+func (g *gateway) call(w http.ResponseWriter, r *http.Request, http1 bool) {
+	if r.URL.Path == "/v3/lock/unlock" || r.URL.Path == "/v3/election/resign" {
+		done := clientconn.Relay(r, http1)
+		defer done()
+	}
 	g.mux.ServeHTTP(w, r)
 }
 

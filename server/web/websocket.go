@@ -59,7 +59,7 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 		requests.CloseWithError(copyMessages(requests, conn, single))
 	}()
 	out := &messageWriter{conn: conn, header: http.Header{}}
-	g.mux.ServeHTTP(out, call)
+	g.call(out, call, false)
 	out.end()
 	body.Close()
 	conn.Close()

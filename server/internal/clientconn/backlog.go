@@ -1,14 +1,15 @@
 package clientconn
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// readerPauseMax bounds the wait for a reader that has stopped on purpose, as net/http's does for a pipelined request.
-	readerPauseMax = time.Second
+	// http1WaitMax bounds the wait for net/http's reader, which stops at a pipelined request.
+	http1WaitMax = time.Second
 	// catchUpRoundsMax bounds the wait on a connection that is never idle. One round is not enough, because a full
 	// socket keeps the rest of the backlog at the sender.
 	catchUpRoundsMax = 16
@@ -43,36 +44,40 @@ func (b *backlog) nextChange() <-chan struct{} {
 // returns ctx.Err. A process that was paused or starved finds requests in its sockets that were cancelled long ago, and
 // can otherwise act on one before it reads the cancellation. It waits only for TCP connections, on Linux.
 func CatchUp(ctx context.Context) error {
-	ctx, err := origin(ctx)
-	if err != nil {
-		return err
+	client, ok := sourceOf(ctx)
+	if !ok {
+		return context.Canceled
 	}
-	c := FromContext(ctx)
+	ctx = client.ctx
+	c, waiting := FromContext(ctx), ctx
 	if c == nil {
 		return ctx.Err()
 	}
+	if client.http1 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, http1WaitMax)
+		defer cancel()
+	}
 	for range catchUpRoundsMax {
-		target := receivedBytes(c.Conn)
-		if c.backlog.handled.Load() >= target || !c.backlog.await(ctx, target) {
+		target, closed := receivedBytes(c.Conn)
+		if closed {
+			return cmp.Or(ctx.Err(), context.Canceled)
+		}
+		if c.backlog.handled.Load() >= target || waiting.Err() != nil {
 			break
 		}
+		c.backlog.await(waiting, target)
 	}
 	return ctx.Err()
 }
 
-// await reports whether the reader has handled target bytes. It gives up if ctx ends or the reader stops.
-func (b *backlog) await(ctx context.Context, target int64) bool {
-	for {
-		changed := b.nextChange()
-		if b.handled.Load() >= target {
-			return true
-		}
+// await returns when the reader has handled target bytes, or ctx has ended.
+func (b *backlog) await(ctx context.Context, target int64) {
+	for changed := b.nextChange(); b.handled.Load() < target; changed = b.nextChange() {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return false
-		case <-time.After(readerPauseMax):
-			return false
+			return
 		}
 	}
 }

@@ -4,4 +4,4 @@ package clientconn
 
 import "net"
 
-func receivedBytes(net.Conn) int64 { return 0 }
+func receivedBytes(net.Conn) (n int64, closed bool) { return 0, false }

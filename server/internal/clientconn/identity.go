@@ -10,7 +10,7 @@ import (
 // Tracker is the state that the connections of one member share.
 type Tracker struct {
 	lastID  atomic.Uint64 // see Conn.ID
-	relayed sync.Map      // the contexts of the calls in Relay, by their names
+	relayed sync.Map      // the source of each request in Relay, by its name
 }
 
 // NewTracker returns a Tracker without connections.

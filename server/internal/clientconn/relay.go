@@ -3,35 +3,42 @@ package clientconn
 import (
 	"context"
 	"crypto/rand"
+	"net/http"
 
 	"google.golang.org/grpc/metadata"
 )
 
-// relayKey is the metadata with which an in-process call names the client's call that it serves.
+// relayKey is the metadata with which an in-process call names the client's request that it serves.
 const relayKey = "sluice-relayed-call"
 
-// Relay returns the context for an in-process gRPC call on behalf of the call of ctx. In its handler, CatchUp then
-// applies to the client's connection. Call done when it has returned.
-func Relay(ctx context.Context) (_ context.Context, done func()) {
-	c := FromContext(ctx)
-	if c == nil || c.tracker == nil {
-		return ctx, func() {}
-	}
-	name := rand.Text()
-	c.tracker.relayed.Store(name, ctx)
-	return metadata.AppendToOutgoingContext(ctx, relayKey, name), func() { c.tracker.relayed.Delete(name) }
+// source is the call or request of a client.
+type source struct {
+	ctx context.Context
+	// http1 is set if the client can cancel only by closing the connection, and the reader may stop before that.
+	http1 bool
 }
 
-// origin returns the context that was given to Relay, or ctx if its call is not relayed. It returns context.Canceled if
-// the relaying call has returned.
-func origin(ctx context.Context) (context.Context, error) {
+// Relay adds a header to r that the JSON gateway passes on to its in-process gRPC call. In that call's handler, CatchUp
+// then applies to r and its connection. http1 must be false for a websocket. Call done when the call has returned.
+func Relay(r *http.Request, http1 bool) (done func()) {
+	c := FromContext(r.Context())
+	if c == nil || c.tracker == nil {
+		return func() {}
+	}
+	name := rand.Text()
+	c.tracker.relayed.Store(name, source{r.Context(), http1})
+	r.Header.Set("Grpc-Metadata-"+relayKey, name)
+	return func() { c.tracker.relayed.Delete(name) }
+}
+
+// sourceOf returns the request that was given to Relay, or the call of ctx if it is not relayed. It returns false if
+// the relayed request has ended.
+func sourceOf(ctx context.Context) (source, bool) {
 	c, names := FromContext(ctx), metadata.ValueFromIncomingContext(ctx, relayKey)
 	if c == nil || c.tracker == nil || len(names) == 0 {
-		return ctx, nil
+		return source{ctx: ctx}, true
 	}
 	stored, _ := c.tracker.relayed.Load(names[len(names)-1])
-	if client, ok := stored.(context.Context); ok {
-		return client, nil
-	}
-	return nil, context.Canceled
+	s, ok := stored.(source)
+	return s, ok
 }
