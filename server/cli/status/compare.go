@@ -119,6 +119,7 @@ func (s *survey) compareBy(
 	}
 	hashing.Wait()
 	names, compacted := map[uint32][]string{}, map[int64]bool{}
+	last := 0 // of those that have responded
 	for i, m := range members {
 		switch {
 		case errors.Is(rpctypes.Error(errs[i]), rpctypes.ErrCompacted):
@@ -127,6 +128,7 @@ func (s *survey) compareBy(
 			found = append(found, notCompared(m.name()+" was", plain(errs[i])))
 		default:
 			names[digests[i].hash], compacted[digests[i].compacted] = append(names[digests[i].hash], m.name()), true
+			last = i
 		}
 	}
 	var groups []string
@@ -136,7 +138,7 @@ func (s *survey) compareBy(
 	switch {
 	case len(compacted) > 1:
 		return nil, errCompacting
-	case len(groups) > 1 && s.wasEmpty(ctx, members[0], digests[0].compacted):
+	case len(groups) > 1 && digests[last].compacted > 0 && s.isEmpty(ctx, members[last], revision):
 		return s.compareBy(ctx, revision, "keys and values", members, s.hashKeys)
 	case len(groups) > 1:
 		found = append(found, condition.Mismatch.Bad("The members' %s differ at revision %d. The hash is %s.",
@@ -151,14 +153,14 @@ func (s *survey) compareBy(
 	return found, nil
 }
 
-// wasEmpty reports whether m had no keys at the revision of its last compaction. The hash of its history then depends
-// on how far that compaction has got.
-func (s *survey) wasEmpty(ctx context.Context, m *surveyed, compacted int64) bool {
+// isEmpty reports whether m has no keys at the revision. The hash of its history then depends on how far its last
+// compaction has got. It is also true if the revision is compacted by now, so that the comparison begins again.
+func (s *survey) isEmpty(ctx context.Context, m *surveyed, revision int64) bool {
 	ctx, cancel := context.WithTimeout(s.authorized(ctx, m), s.timeout)
 	defer cancel()
-	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: compacted, CountOnly: true, Serializable: true}
+	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision, CountOnly: true, Serializable: true}
 	got, err := pb.NewKVClient(m.conn).Range(ctx, all)
-	return compacted > 0 && err == nil && got.Count == 0
+	return err == nil && got.Count == 0 || errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted)
 }
 
 // onceCaughtUp waits for up to the timeout until the member has the revision.

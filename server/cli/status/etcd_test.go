@@ -143,20 +143,29 @@ func TestComparisonOfAnIdleClusterAgreesAfterACompactionAndARestart(t *testing.T
 func TestComparisonOfAnEmptiedStoreAgreesDuringASlowCompaction(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	etcd := need.Oracle(t).Etcd
-	c := newCluster(t, []string{etcd, testkit.Sluice(t), etcd})
-	c.Members[2].Extra = append(c.Members[2].Extra, "--compaction-batch-limit=1", "--compaction-sleep-interval=1h")
-	must(t, c.Start(t.Context()))
-	client := testkit.Connect(t, c.Members[0])
-	for range 20 {
-		_, err := client.Put(t.Context(), "k", "v")
-		must(t, err)
+	for name, compactAt := range map[string]int64{"before the deletion": 21, "at the deletion": 22} {
+		t.Run(name, func(t *testing.T) {
+			etcd := need.Oracle(t).Etcd
+			c := newCluster(t, []string{etcd, testkit.Sluice(t), etcd})
+			c.Members[2].Extra = append(c.Members[2].Extra, "--compaction-batch-limit=1", "--compaction-sleep-interval=1h")
+			must(t, c.Start(t.Context()))
+			client := testkit.Connect(t, c.Members[0])
+			for range 20 {
+				_, err := client.Put(t.Context(), "k", "v")
+				must(t, err)
+			}
+			_, err := client.Delete(t.Context(), "k")
+			must(t, err)
+			_, err = client.Compact(t.Context(), compactAt, clientv3.WithCompactPhysical())
+			must(t, err)
+			compare := append(statusOf(c.Members[0]), "--compare")
+			await(t, compare, 0, `keys and values agree at revision 22\. .* on m1, m2 and m3\.`)
+
+			_, err = client.Put(t.Context(), "k", "v")
+			must(t, err)
+			await(t, compare, 0, `keys and history agree at revision 23\. .* on m1, m2 and m3\.`)
+		})
 	}
-	deleted, err := client.Delete(t.Context(), "k")
-	must(t, err)
-	_, err = client.Compact(t.Context(), deleted.Header.Revision, clientv3.WithCompactPhysical())
-	must(t, err)
-	await(t, append(statusOf(c.Members[0]), "--compare"), 0, `keys and values agree at revision 22\. .* on m1, m2 and m3\.`)
 }
 
 func TestComparisonUnderWritesAndCompactionsFindsNoDifference(t *testing.T) {
