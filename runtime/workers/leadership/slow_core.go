@@ -109,10 +109,11 @@ func (s survey) heldUp(id uint64) bool {
 	return false
 }
 
-// slowestOfQuorum takes the delays of all other voters, of which there must be one.
+// slowestOfQuorum takes the delays of all other voters.
 func slowestOfQuorum(delays []time.Duration) time.Duration {
+	delays = append(delays, 0) // the voter's own
 	slices.Sort(delays)
-	return delays[(len(delays)-1)/2]
+	return delays[len(delays)/2]
 }
 
 // faster reports whether id would be a much faster leader. A leader that is slow only from its load makes any follower
