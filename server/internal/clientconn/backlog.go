@@ -40,9 +40,9 @@ func (b *backlog) nextChange() <-chan struct{} {
 	}
 }
 
-// CatchUp waits until the server has handled all that this machine has received on the connection of ctx, and then
-// returns ctx.Err. A process that was paused or starved finds requests in its sockets that were cancelled long ago, and
-// can otherwise act on one before it reads the cancellation. It waits only for TCP connections, on Linux.
+// CatchUp returns an error if the call of ctx has ended or its connection is closed. It first waits, within the bounds
+// above, until the server has handled what this machine has received on that connection. A paused or starved process
+// could otherwise act on a request before it reads the cancellation. It waits only for TCP connections, on Linux.
 func CatchUp(ctx context.Context) error {
 	client, ok := sourceOf(ctx)
 	if !ok {

@@ -19,7 +19,7 @@ type source struct {
 }
 
 // Relay adds a header to r that the JSON gateway passes on to its in-process gRPC call. In that call's handler, CatchUp
-// then applies to r and its connection. http1 must be false for a websocket. Call done when the call has returned.
+// then applies to r and its connection. See source for http1. Call done when the call has returned.
 func Relay(r *http.Request, http1 bool) (done func()) {
 	c := FromContext(r.Context())
 	if c == nil || c.tracker == nil {
