@@ -105,18 +105,28 @@ func takePictures(t *testing.T, use, command string) (finish func()) {
 	return taking.Wait
 }
 
-// screenshotOfThePage lets the page draw its chart first. Chromium's virtual time skips the second between two polls,
-// so a proxy adds it again.
+// screenshotOfThePage saves the member's responses to the page's polls during the load, and gives them to Chromium
+// afterwards. Beside the load, Chromium would take the spare CPU time, and so change the advice.
 func screenshotOfThePage(t *testing.T) {
-	member := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "127.0.0.1:2379"})
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/pipeline.json" {
-			time.Sleep(time.Second)
+	const polls, path = 19, "/pipeline.json"
+	saved := make(chan string, polls)
+	for range polls {
+		time.Sleep(time.Second)
+		saved <- get("http://127.0.0.1:2379" + path)
+	}
+	pages := http.NewServeMux()
+	pages.Handle("/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "127.0.0.1:2379"}))
+	pages.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
+		select {
+		case response := <-saved:
+			_, _ = fmt.Fprint(w, response) // the screenshot shows a failure
+		default:
+			t.Errorf("the page polls more than %d times", polls)
 		}
-		member.ServeHTTP(w, r)
-	}))
+	})
+	proxy := httptest.NewServer(pages)
 	defer proxy.Close()
-	screenshot(t, "pipeline.webp", "1280,990", 12*time.Second, proxy.URL+"/pipeline")
+	screenshot(t, "pipeline.webp", "1280,1130", (polls-2)*time.Second, proxy.URL+"/pipeline")
 }
 
 // greetingInJaeger searches as the README says, and returns the trace's ID.
