@@ -126,7 +126,7 @@ func screenshotOfThePage(t *testing.T) {
 	})
 	proxy := httptest.NewServer(pages)
 	defer proxy.Close()
-	screenshot(t, "pipeline.webp", "1280,1130", (polls-2)*time.Second, proxy.URL+"/pipeline")
+	screenshot(t, "pipeline.webp", "1280,1116", (polls-2)*time.Second, proxy.URL+"/pipeline")
 }
 
 // greetingInJaeger searches as the README says, and returns the trace's ID.
