@@ -354,8 +354,7 @@ func (s *watchStream) leave() {
 // sendCancellation queues the cluster's cancellation of a watcher, then excludes the watcher from progress requests.
 // The order matters: an earlier progress response would tell the client that the watcher had missed nothing.
 func (s *watchStream) sendCancellation(d delivery, reason string) {
-	goClient := len(s.md.Get(rpctypes.MetadataClientAPIVersionKey)) > 0
-	if goClient && reason == rpctypes.ErrGRPCPermissionDenied.Error() && s.endIfAllRevoked(reason) {
+	if reason == rpctypes.ErrGRPCPermissionDenied.Error() && s.endIfAllRevoked(reason) {
 		return
 	}
 	if s.out.Sender(mailbox.Wait).Send(s.ctx, d) != nil {
@@ -368,8 +367,8 @@ func (s *watchStream) sendCancellation(d delivery, reason string) {
 	s.settle()
 }
 
-// endIfAllRevoked ends the stream if the cluster cancels all its watchers, and reports whether it has ended. etcd's Go
-// client then creates them again: it reports the reason for a refused create, but not for a cancellation.
+// endIfAllRevoked ends the stream if the cluster cancels all its watchers, and reports whether it has ended. Like a
+// member, the proxy leaves no client waiting on a stream that a revocation has emptied.
 func (s *watchStream) endIfAllRevoked(reason string) bool {
 	s.hub.mu.Lock()
 	live := false

@@ -11,7 +11,8 @@
 // TestClientsWorkInEveryState covers each pair of these values that a client supports. Its subtests are named
 // STATE/CLIENT/PATH.
 //
-//	States    fresh, restored (twice), reverted, memory-limit, password (while the leader dies), beside-etcd
+//	States    fresh, restored (twice), reverted, memory-limit, password (while the leader dies),
+//	          regranted (a permission is revoked and granted again under the client's watch), beside-etcd
 //	Clients   lua, etcd3gw, websocket, patroni, c-core, java, node, vault, coredns
 //	Paths     direct, grpc-proxy, haproxy-tcp, haproxy-http
 //
@@ -44,8 +45,9 @@
 // A worker is a program in testdata. Its variables are WORKER (its name), ENDPOINTS, VIA (the path, unless it is
 // direct), POLICY (for gRPC's balancer) and PASSWORD (of the user app, or empty). It lists the prefix /NAME/, and
 // watches it from the next revision with previous values. It holds a lease on /held/NAME, and the lock /locks/NAME if
-// its library has locks. Five times a second, it reads /NAME/key and swaps it by revision. It repeats no call beyond
-// what its library does, and prints one line for each result, which the test checks:
+// its library has locks. Five times a second, it reads /NAME/key and swaps it by revision. It watches again after a
+// refusal, and otherwise repeats no call beyond what its library does. It prints one line for each result, which the
+// test checks:
 //
 //	listed BYTES       the values under the prefix had this size
 //	got REVISION       the key was last modified at this revision, or is absent if that is 0

@@ -7,7 +7,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 )
 
@@ -34,7 +33,9 @@ type session interface {
 var clients = []client{
 	{name: lua.name, start: lua.start, unsupported: []string{grpcProxy}},
 	// etcd3gw has no login. It needs each watch response in one HTTP chunk, and HAProxy's HTTP mode splits large ones.
-	{name: etcd3gw.name, start: etcd3gw.start, unsupported: []string{grpcProxy, haproxyHTTP, passwordState}},
+	{name: etcd3gw.name, start: etcd3gw.start, unsupported: []string{
+		grpcProxy, haproxyHTTP, passwordState, regrantedState,
+	}},
 	{name: websocket.name, start: websocket.start, unsupported: []string{grpcProxy}},
 	{name: "patroni", start: startSolePatroni, unsupported: []string{grpcProxy}},
 	{name: cCore.name, start: cCore.start},
@@ -112,11 +113,11 @@ func TestClientsWorkInEveryState(t *testing.T) {
 }
 
 func (r run) test(t *testing.T, s state, cluster *process.Cluster) {
-	members, killsLeader := cluster.Members, s.password != ""
-	if killsLeader {
+	members := cluster.Members
+	if s.fault != nil {
 		members = leaderFirst(t, cluster) // so that a client which takes the first endpoint loses its member
 	}
-	a := access{endpoints: addresses(members...), password: s.password, faults: killsLeader}
+	a := access{endpoints: addresses(members...), password: s.password, faults: s.fault != nil}
 	admin := connect(t, a)
 	if r.path.start != nil {
 		a.endpoints, a.proxy = []string{r.path.start(t, members)}, r.path.name
@@ -125,9 +126,8 @@ func (r run) test(t *testing.T, s state, cluster *process.Cluster) {
 	running := r.client.start(t, a)
 	running.work(t)
 	running.receiveLarge(t, admin)
-	if killsLeader {
-		members[0].Kill()
-		defer func() { testkit.Check(t, members[0].Start(t.Context())) }() // for the next client
+	if s.fault != nil {
+		s.fault(t, members)
 	}
 	running.work(t)
 	running.wantHeld(t, admin)

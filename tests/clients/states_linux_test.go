@@ -11,8 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
@@ -27,11 +29,16 @@ type state struct {
 	withEtcd bool // the last member runs etcd
 	// enter runs after the clients' data has been written, and before the first client starts. It may be nil.
 	enter func(*testing.T, *process.Cluster)
-	// password is that of appUser. With one, the leader is killed while each client runs.
+	// password is that of appUser.
 	password string
+	// fault happens while each client runs. It gets the members, of which the leader is the first. It may be nil.
+	fault func(*testing.T, []*process.Daemon)
 }
 
-const passwordState = "password"
+const (
+	passwordState  = "password"
+	regrantedState = "regranted"
+)
 
 var states = []state{
 	{name: "fresh"},
@@ -41,7 +48,8 @@ var states = []state{
 	}},
 	{name: "reverted", enter: deleteAndRevert},
 	{name: "memory-limit", flags: []string{"--memory-limit=128MiB"}},
-	{name: passwordState, enter: enableAuth, password: password},
+	{name: passwordState, enter: enableAuth, password: password, fault: killLeader},
+	{name: regrantedState, enter: enableAuth, password: password, fault: revokeAndGrant},
 	{name: "beside-etcd", withEtcd: true, enter: makeLastMemberLeader},
 }
 
@@ -142,6 +150,31 @@ func enableAuth(t *testing.T, c *process.Cluster) {
 	_, err = admin.AuthEnable(ctx)
 	testkit.Check(t, err)
 	testkit.Check(t, c.Await(ctx)) // every member has then applied it
+}
+
+func killLeader(t *testing.T, members []*process.Daemon) {
+	members[0].Kill()
+	ctx := context.WithoutCancel(t.Context())
+	t.Cleanup(func() { testkit.Check(t, members[0].Start(ctx)) }) // for the next client
+}
+
+// revokeAndGrant replaces the permission of appUser as some tools do, with a gap. The user may write meanwhile, because
+// a client that cannot renew its lease gives up its lock, on etcd too.
+func revokeAndGrant(t *testing.T, members []*process.Daemon) {
+	const gap = time.Second // every member has cancelled the watchers by then
+	ctx := wait.Context(t)
+	root, err := clientv3.New(clientv3.Config{
+		Endpoints: addresses(members...), Username: "root", Password: password, Context: ctx, Logger: zap.NewNop(),
+	})
+	testkit.Check(t, err)
+	defer func() { _ = root.Close() }() // it returns the error of its cancelled context
+	_, err = root.RoleGrantPermission(ctx, appUser, "/", "1", clientv3.PermissionType(clientv3.PermWrite))
+	testkit.Check(t, err)
+	_, err = root.RoleRevokePermission(ctx, appUser, "/", "0")
+	testkit.Check(t, err)
+	time.Sleep(gap)
+	_, err = root.RoleGrantPermission(ctx, appUser, "/", "0", clientv3.PermissionType(clientv3.PermReadWrite))
+	testkit.Check(t, err)
 }
 
 // makeLastMemberLeader makes the clients of the other members depend on the last one for writes, reads and leases.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
@@ -169,7 +170,7 @@ func TestWatchEndsWithItsPermission(t *testing.T) {
 		}
 	}
 	const kept, revoked = 1, 2
-	conn, withToken := fixedToken(t, alice) // not etcd's Go client, whose stream ends with its last watcher
+	conn, withToken := fixedToken(t, alice)
 	plain, err := pb.NewWatchClient(conn).Watch(withToken)
 	must(plain, err)
 	roots, hers := root.stream(t), watchStream{plain, t}
@@ -199,7 +200,10 @@ func TestWatchEndsWithItsPermission(t *testing.T) {
 	must(root.c.UserDelete(ctx, "alice"))
 	root.put(t, "kept", "forbidden")
 	root.put(t, "a/election/1", "forbidden")
-	hers.expectDenied(kept)
+	r, err := plain.Recv()
+	if status.Code(err) != codes.Unavailable {
+		t.Errorf("got %v, %v, want the stream to end with its last watcher", r, err)
+	}
 	_, err = leaders.Recv()
 	refused(t, "observer", err, codes.Unknown, "etcdserver: permission denied")
 }

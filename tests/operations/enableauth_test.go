@@ -1,10 +1,11 @@
 package operations
 
 import (
-	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/pki"
@@ -34,7 +35,7 @@ func TestWatchWithACertificateOutlastsAuthEnableUntilItIsRevoked(t *testing.T) {
 	check(t, errOf(root.UserRevokeRole(bounded(t), "app", "app")))
 	check(t, errOf(root.Put(bounded(t), "k", "forbidden")))
 	r, err = stream.Recv()
-	if !r.GetCanceled() || !strings.Contains(r.CancelReason, "permission denied") {
-		t.Errorf("got %v, %v, want the watcher cancelled for lack of permission", r, err)
+	if status.Code(err) != codes.Unavailable {
+		t.Errorf("got %v, %v, want the stream to end with its last watcher", r, err)
 	}
 }

@@ -108,6 +108,9 @@ public class Worker {
       public void onMessage(ByteString response) {
         if (number(response, 4) == 1) {
           report("failed", "watch: canceled: " + child(response, 6).toStringUtf8());
+          if (number(response, 3) == 1) {
+            call.cancel("refused", null);
+          }
         }
         for (ByteString event : values(response, 11).getLengthDelimitedList()) {
           if (number(event, 1) == 1) {

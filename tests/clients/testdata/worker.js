@@ -21,6 +21,20 @@ async function swap(client) {
   }
 }
 
+// After a refusal, the library creates no other watcher on that stream. Each namespace has a stream of its own.
+function watch(client, start) {
+  const watcher = client.namespace('').watch().prefix(prefix).withPreviousKV().startRevision(String(start)).watcher();
+  watcher.on('data', ({ events }) => events.forEach(event => (start = Number(event.kv.mod_revision) + 1)));
+  watcher.on('delete', (_, previous) => report('deleted', previous.value.length));
+  watcher.on('put', kv => report('event', kv.version));
+  watcher.on('disconnected', error => report('failed', `watch: ${error}`));
+  watcher.on('error', error => {
+    report('failed', `watch: ${error}`);
+    setTimeout(() => watch(client, start), 200);
+  });
+  return new Promise(resolve => watcher.once('connected', resolve));
+}
+
 async function main() {
   process.stdin.on('end', () => process.exit()).resume();
   const client = new Etcd3({
@@ -31,11 +45,7 @@ async function main() {
   });
   const listing = await client.getAll().prefix(prefix).exec();
   report('listed', listing.kvs.reduce((bytes, kv) => bytes + kv.value.length, 0));
-  const start = String(Number(listing.header.revision) + 1);
-  const watcher = await client.watch().prefix(prefix).withPreviousKV().startRevision(start).create();
-  watcher.on('delete', (_, previous) => report('deleted', previous.value.length));
-  watcher.on('put', kv => report('event', kv.version));
-  watcher.on('disconnected', error => report('failed', `watch: ${error}`));
+  await watch(client, Number(listing.header.revision) + 1);
 
   const lease = client.lease(60);
   lease.on('lost', error => {

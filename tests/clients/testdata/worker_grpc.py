@@ -24,10 +24,13 @@ def watch(revision):
         create = etcdrpc.WatchCreateRequest(key=PREFIX, range_end=PREFIX_END, start_revision=revision, prev_kv=True)
         requests.put(etcdrpc.WatchRequest(create_request=create))
         try:
-            for response in etcdrpc.WatchStub(channel).Watch(iter(requests.get, None), metadata=options["metadata"]):
+            responses = etcdrpc.WatchStub(channel).Watch(iter(requests.get, None), metadata=options["metadata"])
+            for response in responses:
                 watching.set()
                 if response.canceled:
                     report("failed", f"watch: canceled: {response.cancel_reason!r}")
+                    if response.created:
+                        responses.cancel()
                 for event in response.events:
                     if event.type == event.DELETE:
                         report("deleted", len(event.prev_kv.value))

@@ -26,7 +26,7 @@ const RecheckHeader = "sluice-recheck-watches"
 // recheckInterval is how soon a watcher without events learns that it has lost its permission.
 const recheckInterval = 250 * time.Millisecond
 
-// errReopen ends a stream whose client may have other credentials than those with which it opened the stream. Clients
+// errReopen ends a stream whose client may have other credentials or permissions by the time it opens the next. Clients
 // respond to this code by logging in and resuming their watches, whereas a cancelled watcher is final.
 var errReopen = status.Error(codes.Unavailable, "etcdserver: authentication has changed; open the watch again")
 
@@ -68,9 +68,9 @@ type guard struct {
 	announce sync.Once // sets RecheckHeader
 
 	sweeping atomic.Bool // a sweep is waiting for sending
-	// goClient says that the client is etcd's Go client, which reports the reason for a refused create, but not for a
-	// cancellation. So if no watcher is left that it would disturb, the stream ends with errReopen instead.
-	goClient bool
+	// shared marks a proxy's stream, which stays open without watchers. Only the proxy knows which of its clients
+	// have none left, and it ends their streams itself.
+	shared bool
 
 	pendingMu sync.Mutex // guards pending: the receiver appends, the sender takes
 	pending   []*grant   // of creates without a response yet, in order
@@ -109,9 +109,6 @@ func (g *guard) filter(table permissions, in, out []watch.Message) ([]watch.Mess
 		for id, p := range g.watchers {
 			g.recheck(id, p)
 		}
-	}
-	if g.goClient && len(g.revoked) > 0 && g.ended == len(g.watchers) {
-		return out, errReopen
 	}
 	out = g.appendCancellations(out)
 	for _, m := range in {
@@ -203,7 +200,13 @@ func (g *guard) pass(h responseHead) bool {
 	return true
 }
 
+// appendCancellations cancels the revoked watchers. If no other is left, it ends the stream instead: some clients
+// ignore a cancellation and would wait forever, and others hide its reason.
 func (g *guard) appendCancellations(out []watch.Message) []watch.Message {
+	if len(g.revoked) > 0 && g.ended == len(g.watchers) && !g.shared {
+		g.reopen = true
+		return out
+	}
 	if g.partial != nil && !g.partial.ended {
 		return out
 	}

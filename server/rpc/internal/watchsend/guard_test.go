@@ -1,6 +1,7 @@
 package watchsend
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -53,5 +54,15 @@ func TestCancellationWaitsForAnotherWatchersLastFragment(t *testing.T) {
 	want := []responseHead{part, part, last, {id: revoked, canceled: true, reason: denied}, last}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestStreamEndsIfItsOnlyWatcherIsRevokedWhileItIsCreated(t *testing.T) {
+	g := &guard{table: onlyRoot{}, watchers: map[int64]*grant{}}
+	g.expect(&grant{user: auth.Principal{Name: "deleted"}})
+	created := watch.Message{Heads: [][]byte{wire.AppendBoolField(nil, fieldCreated, true)}}
+	_, err := g.filter(onlyRoot{}, []watch.Message{created}, nil)
+	if !errors.Is(err, errReopen) {
+		t.Errorf("got %v, want %v", err, errReopen)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
 	"sluice/internal/clientapi"
@@ -68,8 +67,7 @@ func (s *Senders) Open(
 	_, cfg.JoinsFragments = h2.Incoming(ctx, clientapi.JoinsFragmentsKey)
 	_, cfg.Shared = h2.Incoming(ctx, clientapi.SharedWatchKey)
 	w.st = s.cfg.Open(cfg)
-	_, goClient := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
-	w.guard = &guard{watchers: make(map[int64]*grant), goClient: goClient && !cfg.Shared}
+	w.guard = &guard{watchers: make(map[int64]*grant), shared: cfg.Shared}
 	s.addGuarded(w)
 	return w
 }
