@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -52,8 +53,25 @@ func (s *source) askEtcd(ctx context.Context, endpoints []string) (r response) {
 			return r
 		}
 	}
+	all.readQuotas(ctx)
 	c := all.describe()
 	return response{endpoint: endpoints[0], report: &admin.Cluster{Report: statuspage.Report{Cluster: c}}, cluster: c.ID, self: c.Self}
+}
+
+// readQuotas completes the statuses of etcd before 3.6, which has its database quota only in the metrics.
+func (s *survey) readQuotas(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	var reading sync.WaitGroup
+	for _, m := range s.members {
+		if m.err == nil && m.status.DbSizeQuota == 0 {
+			reading.Go(func() {
+				quota, _ := m.route.Gauge(ctx, "etcd_server_quota_backend_bytes") // 0 is shown as unknown
+				m.status.DbSizeQuota = int64(quota)
+			})
+		}
+	}
+	reading.Wait()
 }
 
 // describe assesses the cluster. At least one member must have responded.

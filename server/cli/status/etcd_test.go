@@ -195,3 +195,11 @@ func TestComparisonUnderWritesAndCompactionsFindsNoDifference(t *testing.T) {
 		}
 	}
 }
+
+func TestQuotaOfAnOlderEtcdIsReadFromItsMetrics(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := newCluster(t, []string{need.Older(t, "3.4").Etcd}, "--quota-backend-bytes=50331648")
+	must(t, c.Start(t.Context()))
+	await(t, statusOf(c.Members[0]), 0, `48(\.0)? MiB`)
+}

@@ -76,7 +76,8 @@ func (o *options) showPast(ctx context.Context, out, prompt io.Writer) (healthy 
 		if err != nil {
 			return false, err
 		}
-		return len(t.Incidents) == 0, adminclient.Print(out, o.Output, t, timelineText)
+		unknown := len(t.Missing) > 0 && len(t.Points) == 0 && len(t.Events) == 0 // no member has given any history
+		return len(t.Incidents) == 0 && !unknown, adminclient.Print(out, o.Output, t, timelineText)
 	}
 	m, err := adminclient.Get(ctx, client, admin.IncidentsPath+"?at="+url.QueryEscape(o.at.Format(time.RFC3339)),
 		func(m *incidents.Minute) bool { return !m.At.IsZero() })

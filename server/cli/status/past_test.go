@@ -1,6 +1,8 @@
 package status
 
 import (
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +51,22 @@ func TestOnlyOneTimeCanBeAskedFor(t *testing.T) {
 	for _, args := range [][]string{{"--since", "1h", "--at", "1h"}, {"--watch", "--at", "1h"}} {
 		if code, out := run(t.Context(), args...); code != exitUsage || !strings.Contains(out, "only one of") {
 			t.Errorf("%q: %d, %s", args, code, out)
+		}
+	}
+}
+
+func TestHistoryThatNoMemberGivesNeedsAttention(t *testing.T) {
+	const now = `"2027-01-08T12:00:00Z"`
+	for history, want := range map[string]int{
+		`"missing": ["m1"]`: exitAttention,
+		`"missing": ["m1"], "first": ` + now + `, "points": [{"at": ` + now + `}]`: 0,
+		`"points": []`: 0,
+	} {
+		endpoint := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, `{"to": `+now+`, `+history+`}`)
+		})
+		if code, out := run(t.Context(), "--endpoint", endpoint, "--since", "1h"); code != want {
+			t.Errorf("%s: exit status %d, want %d:\n%s", history, code, want, out)
 		}
 	}
 }

@@ -44,8 +44,8 @@ var helpPage = help.Page{
 Shows what needs attention in a cluster, and each member's state and database, as one member sees
 them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if nothing
 needs attention, 1 if something does, and 2 for a usage error. Notices and most differences in
-settings are shown, but leave the status at 0. With --since or --at, it is 1 for an incident.
-It also reads a cluster of etcd members, as far as their API allows.
+settings are shown, but leave the status at 0. With --since or --at, it is 1 for an incident, or
+if no member gives its history. It also reads a cluster of etcd members, as far as their API allows.
 
   sluice status --data-dir /var/lib/etcd
   sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch

@@ -224,7 +224,7 @@ type Store struct {
 	Keys     int64 `json:"keys"`
 	Size     int64 `json:"size_bytes"`
 	InUse    int64 `json:"in_use_bytes"`
-	Quota    int64 `json:"quota_bytes"` // 0: none; -1: unknown, for etcd up to 3.5
+	Quota    int64 `json:"quota_bytes"` // 0: none; -1: unknown, for etcd up to 3.5 without metrics
 }
 
 // Client is what one host and user have asked for in the last minute.
