@@ -161,7 +161,7 @@ func TestSilentMemberEndsTheRecording(t *testing.T) {
 	sendTraffic(t, d, connect(t, d), p)
 	must(t, d.Signal(syscall.SIGSTOP))
 	wantAll(t, p.finish(0), "because the member stopped responding")
-	_, err := recording.Read(file)
+	_, err := recording.Read(t.Context(), file)
 	must(t, err)
 }
 
@@ -233,7 +233,7 @@ func TestUserRecordsItsPrefixUntilTheMemberDies(t *testing.T) {
 	sendTraffic(t, d, root, p)
 	must(t, d.Stop())
 	wantAll(t, p.finish(0), "one prefix of", "150 writes", "the connection was lost", "renamed")
-	r, err := recording.Read(file)
+	r, err := recording.Read(t.Context(), file)
 	must(t, err)
 	for _, k := range r.Keys {
 		if strings.HasPrefix(k.Name, "/app/new/") || k.Name[:5] != r.Keys[0].Name[:5] || len(r.Keys) != 51 {

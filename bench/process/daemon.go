@@ -57,6 +57,7 @@ type Daemon struct {
 	state  error // of Wait; read after exited
 
 	holdSync func(file string) // see HoldSyncs
+	remote   *remote           // see Remote
 }
 
 // ErrNotReady is returned by Start when the daemon ended or did not answer in time.

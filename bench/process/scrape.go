@@ -13,6 +13,13 @@ import (
 
 // Scrape reads the daemon's metrics: the samples by name and labels, as they are written there.
 func (d *Daemon) Scrape(ctx context.Context) (map[string]float64, error) {
+	if d.remote != nil {
+		return d.scrapeRemote(ctx)
+	}
+	return d.scrape(ctx)
+}
+
+func (d *Daemon) scrape(ctx context.Context) (map[string]float64, error) {
 	page, err := d.Page(ctx, "/metrics")
 	if err != nil {
 		return nil, fmt.Errorf("scrape: %w", err)
@@ -77,8 +84,12 @@ func (d *Daemon) Page(ctx context.Context, path string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ask for %s: %w", path, err)
 	}
-	req.Close = true // the client is not used again
-	resp, err := d.HTTP().Do(req)
+	client := d.HTTP()
+	req.Close = d.remote == nil // that client is not used again
+	if d.remote != nil {
+		client = d.remote.client
+	}
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, fmt.Errorf("ask for %s: %w", path, err)
 	}

@@ -2,6 +2,7 @@
 package flags
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -54,8 +55,8 @@ func (e UsageError) Unwrap() error { return e.error }
 
 // Invalid returns err as a UsageError, or nil if it is nil.
 func Invalid(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, context.Canceled) {
+		return err
 	}
 	return UsageError{err}
 }

@@ -32,7 +32,7 @@ func TestFlagsThatShapeALoadAreInItsDescription(t *testing.T) {
 		var o options
 		f := flags.New("bench", "")
 		finish := o.register(f, "")
-		if err := errors.Join(f.Read(strings.Fields("--workload watch "+args), io.Discard), finish()); err != nil {
+		if err := errors.Join(f.Read(strings.Fields("--workload watch "+args), io.Discard), finish(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		return o.describe()

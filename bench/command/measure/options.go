@@ -3,6 +3,7 @@ package measure
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -44,6 +45,7 @@ type options struct {
 	details   string   // describes --keys and --watchers, if they were given
 
 	save, against, report string // files
+	profile               string // file for the first member's CPU profile
 }
 
 // running reports whether the target is a running cluster, rather than members that the command starts.
@@ -51,7 +53,7 @@ func (o *options) running() bool { return len(o.remote.Endpoints) > 0 }
 
 // register adds the shared flags. runningWorkload is the default with --endpoints. The returned function validates
 // the parsed flags.
-func (o *options) register(f *flags.Set, runningWorkload string) (finish func() error) {
+func (o *options) register(f *flags.Set, runningWorkload string) (finish func(context.Context) error) {
 	workload := f.String("workload", "put", "`name` of a workload, as listed above")
 	f.IntVar(&o.spec.Clients, "clients", 64, "`number` of concurrent requests. A replay at a --speed has up to 1024")
 	f.IntVar(&o.conns, "conns", 8, "`number` of connections, spread over the members")
@@ -71,7 +73,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	extra := f.Member()
 	finishFleet := o.registerFleet(f)
 	o.remote.Register(f)
-	return func() (err error) {
+	return func(ctx context.Context) (err error) {
 		o.extra = extra()
 		if err := errors.Join(o.remote.Finish(f, o.Getenv, o.Stderr), checkJaeger(), o.findServer()); err != nil {
 			return err
@@ -83,7 +85,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 			return err
 		}
 		if o.replay.file != "" {
-			return cmp.Or(o.check(f), o.loadReplay(f))
+			return cmp.Or(o.check(f), o.loadReplay(ctx, f))
 		}
 		if o.fleet != nil {
 			return o.check(f)

@@ -84,14 +84,14 @@ func (o *options) registerSpeed(f *flags.Set) (finish func() error) {
 }
 
 // loadReplay reads the recording, and makes it the workload.
-func (o *options) loadReplay(f *flags.Set) error {
+func (o *options) loadReplay(ctx context.Context, f *flags.Set) error {
 	if name := firstGiven(f, []string{"workload", "size", "keys", "watchers", "rate"}); name != "" {
 		return fmt.Errorf("--%s does not apply to a replay, whose load follows from the recording", name)
 	}
-	if err := saved.CheckApart(o.replay.file, o.save, o.report); err != nil {
+	if err := saved.CheckApart(o.replay.file, o.save, o.report, o.profile); err != nil {
 		return err
 	}
-	r, err := recording.Read(o.replay.file)
+	r, err := recording.Read(ctx, o.replay.file)
 	if err != nil {
 		return err
 	}

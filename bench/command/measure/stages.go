@@ -46,8 +46,7 @@ const (
 
 type stageOptions struct {
 	options
-	profile string // file for the first member's CPU profile
-	tables  bool   // print every member's tables instead of one screen
+	tables bool // print every member's tables instead of one screen
 }
 
 // StageResults is the saved form of the stages command's results.
@@ -71,7 +70,7 @@ type StageResults struct {
 
 func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
 
-func parseStages(h host.Host, args []string) (*stageOptions, error) {
+func parseStages(ctx context.Context, h host.Host, args []string) (*stageOptions, error) {
 	o := &stageOptions{options: options{Host: h}}
 	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
 	f.Commands = slices.Concat(commands, h.Listed(""))
@@ -95,7 +94,7 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	if err := o.checkDuration(f); err != nil {
 		return nil, err
 	}
-	if err := finish(); err != nil {
+	if err := finish(ctx); err != nil {
 		return nil, err
 	}
 	if err := finishSpeed(); err != nil || o.profile == "" {
@@ -107,7 +106,7 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 
 // Stages runs each workload once and prints where the requests spent their time.
 func Stages(ctx context.Context, h host.Host, args []string) (err error) {
-	o, err := parseStages(h, args)
+	o, err := parseStages(ctx, h, args)
 	if err != nil {
 		return flags.Invalid(err)
 	}

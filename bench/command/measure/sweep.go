@@ -71,7 +71,7 @@ type subject interface {
 	close(ctx context.Context) error
 }
 
-func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
+func parseSweep(ctx context.Context, h host.Host, args []string) (*sweepOptions, error) {
 	o := &sweepOptions{options: options{Host: h}}
 	f := flags.New(h.Bench+" sweep", fmt.Sprintf(sweepUsage, h.Bench, workloadHelp()))
 	finish := o.register(f, "put")
@@ -85,7 +85,7 @@ func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of runs for each combination of values")
 	err := f.Read(args, h.Stdout)
 	if err == nil {
-		err = finish()
+		err = finish(ctx)
 	}
 	if err == nil && len(o.axes) == 0 {
 		if o.running() {
@@ -113,7 +113,7 @@ func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
 
 // Sweep measures every combination of the given values, and the unchanged configuration.
 func Sweep(ctx context.Context, h host.Host, args []string) error {
-	o, err := parseSweep(h, args)
+	o, err := parseSweep(ctx, h, args)
 	if err != nil {
 		return flags.Invalid(err)
 	}

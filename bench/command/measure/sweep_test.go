@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"context"
 	"io"
 	"math"
 	"math/rand/v2"
@@ -13,7 +14,7 @@ import (
 
 func parse(args string) (*sweepOptions, error) {
 	h := host.Host{Bench: "bench", Stdout: io.Discard, Getenv: func(string) string { return "" }}
-	return parseSweep(h, strings.Fields(args))
+	return parseSweep(context.Background(), h, strings.Fields(args))
 }
 
 func TestSweepAcceptsTheDaemonsSpellings(t *testing.T) {

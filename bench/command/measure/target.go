@@ -97,7 +97,7 @@ func (o *options) open(ctx context.Context, memberFlags []string) (*target, erro
 func (t *target) attach(ctx context.Context) error {
 	session, listed, err := t.remote.Connect(ctx, t.conns)
 	for _, m := range listed {
-		t.daemons = append(t.daemons, &process.Daemon{Name: m.Name, Client: m.URL, TLS: t.remote.TLS})
+		t.daemons = append(t.daemons, process.Remote(m.ID, m.Name, m.URL, t.remote.TLS))
 	}
 	t.session = session
 	if session == nil {

@@ -113,7 +113,7 @@ func (o *options) record(ctx context.Context, h host.Host, file *os.File) (recor
 		Rename: o.rename, Progress: func(line string) { progress.Showf("%s", line) },
 	}
 	for _, m := range members {
-		source.Metrics = append(source.Metrics, (&process.Daemon{Client: m.URL, TLS: o.remote.TLS}).Scrape)
+		source.Metrics = append(source.Metrics, process.Remote(m.ID, m.Name, m.URL, o.remote.TLS).Scrape)
 	}
 	call, cancel := context.WithTimeout(ctx, o.remote.CommandTimeout)
 	defer cancel()

@@ -22,13 +22,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/load/builtin"
+	"sluice/bench/process"
 	"sluice/internal/connflags"
 	"sluice/internal/text"
 )
 
 const (
-	// defaultQuota applies to servers that do not report their quota.
-	defaultQuota = 2 << 30
 	// quotaShareMax is the share of the quota that the database may reach during a benchmark.
 	quotaShareMax = 0.8
 	// prefixRandomChars gives a prefix 60 random bits.
@@ -164,32 +163,55 @@ func (o *Options) identify(
 }
 
 // CheckQuota refuses a run whose writes could bring a member close to its quota, where the whole cluster stops
-// accepting writes. Members whose status the user may not read are skipped.
+// accepting writes. It also refuses a run if a member's quota is unknown.
 func (o *Options) CheckQuota(ctx context.Context, c *clientv3.Client, growth float64) error {
 	return o.CheckRoom(ctx, c, growth, "Reduce --ops, --keys or --size, or compact the cluster")
 }
 
-// Room returns the largest growth that CheckQuota allows on one member.
+// Room returns the largest growth that CheckQuota allows on one member. It is infinite if the quota is unknown,
+// which CheckQuota reports.
 func (o *Options) Room(ctx context.Context, c *clientv3.Client, endpoint string) float64 {
-	used, quota := o.usage(ctx, c, endpoint)
+	used, quota, err := o.usage(ctx, c, endpoint)
+	if err != nil {
+		return math.Inf(1)
+	}
 	return quotaShareMax*quota - used
 }
 
-// usage returns the bytes in a member's database and its quota, which is infinite if it is disabled or not known.
-func (o *Options) usage(ctx context.Context, c *clientv3.Client, endpoint string) (used, quota float64) {
+// usage returns the bytes in a member's database and its quota, which is infinite if it is disabled.
+func (o *Options) usage(ctx context.Context, c *clientv3.Client, endpoint string) (used, quota float64, _ error) {
 	call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
 	defer cancel()
 	s, err := c.Status(call, endpoint)
-	if err != nil || s.DbSizeQuota < 0 {
-		return 0, math.Inf(1)
+	if err == nil {
+		used, quota = float64(s.DbSizeInUse), float64(s.DbSizeQuota)
 	}
-	return float64(s.DbSizeInUse), float64(cmp.Or(s.DbSizeQuota, defaultQuota))
+	if quota == 0 { // the status may need the root role, and has no quota before etcd 3.6
+		call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
+		defer cancel()
+		metrics, err := (&process.Daemon{Client: endpoint, TLS: o.TLS}).Scrape(call)
+		used, quota = metrics["etcd_mvcc_db_total_size_in_use_in_bytes"], metrics["etcd_server_quota_backend_bytes"]
+		if quota == 0 {
+			return 0, 0, cmp.Or(err, errors.New("it may be a proxy"))
+		}
+	}
+	if quota < 0 {
+		quota = math.Inf(1)
+	}
+	return used, quota, nil
 }
 
 // CheckRoom is CheckQuota with another remedy in its error.
 func (o *Options) CheckRoom(ctx context.Context, c *clientv3.Client, growth float64, remedy string) error {
 	for _, endpoint := range o.Endpoints {
-		if used, quota := o.usage(ctx, c, endpoint); growth > 0 && used+growth > quotaShareMax*quota {
+		used, quota, err := o.usage(ctx, c, endpoint)
+		switch {
+		case growth <= 0 || ctx.Err() != nil:
+		case err != nil:
+			return fmt.Errorf("this run could fill the database of %s, whose quota is neither in its status nor in its "+
+				"metrics: %w\nGive the members' own endpoints, or leave out --endpoints to use temporary members",
+				endpoint, err)
+		case used+growth > quotaShareMax*quota:
 			return fmt.Errorf("this run could add %.0f MiB to the database of %s, which uses %.0f MiB of its "+
 				"%.0f MiB quota\n%s", growth/(1<<20), endpoint, used/(1<<20), quota/(1<<20), remedy)
 		}

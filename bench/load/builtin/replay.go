@@ -13,6 +13,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/semaphore"
 
 	"sluice/bench/load/loop"
 	"sluice/bench/load/recording"
@@ -24,6 +25,10 @@ const ReplayName = "replay"
 const (
 	// replayBacklog bounds the requests that are due and wait for a client. Further ones count as failed.
 	replayBacklog = 20_000
+	// replayBytesMax bounds the values in flight. Further writes wait, which counts in their latency.
+	replayBytesMax = 64 << 20
+	// replayOvertime is how long after the end of a run a request may still begin. Later ones count as failed.
+	replayOvertime = 5 * time.Second
 	// The leases of keys outlast a run, because the recording has their deletions. Those that only stand for grants end soon.
 	keptTTL, grantedTTL = 2 * recording.DurationMax, 5 * time.Second
 )
@@ -166,11 +171,20 @@ func (p *replay) fill(ctx context.Context) error {
 
 func (p *replay) sendPaced(schedule *replaySchedule) {
 	schedule.began, schedule.until = p.began, p.began.Add(p.spec.Duration)
-	open := loop.Open[replayed]{Schedule: schedule, InFlight: p.spec.Clients, Backlog: replayBacklog}
+	sending, cancel := context.WithDeadline(p.running, schedule.until.Add(replayOvertime))
+	defer cancel()
+	open := loop.Open[replayed]{Schedule: schedule, Done: sending.Done(), InFlight: p.spec.Clients, Backlog: replayBacklog}
 	open.Refuse = func(next replayed) {
 		p.count(loop.Outcome{Call: loop.Call{Due: next.due}, Ended: time.Now(), Err: errors.New("too many requests are due")})
 	}
+	inFlight := semaphore.NewWeighted(replayBytesMax)
 	open.Run(p.running, func(slot int, next replayed) {
+		bytes := min(next.valueBytes(), replayBytesMax)
+		if sending.Err() != nil || bytes > 0 && inFlight.Acquire(sending, bytes) != nil {
+			open.Refuse(next)
+			return
+		}
+		defer inFlight.Release(bytes)
 		c := p.session.Conns[slot%len(p.session.Conns)]
 		err := p.step(p.running, c, func(ctx context.Context) error { return p.send(ctx, c, next) })
 		p.count(loop.Outcome{Call: loop.Call{Slot: slot, Due: next.due}, Ended: time.Now(), Err: err})

@@ -26,6 +26,13 @@ type replayed struct {
 	writes []recording.Write // of one revision
 }
 
+func (r replayed) valueBytes() (bytes int64) {
+	for _, w := range r.writes {
+		bytes += int64(w.Size)
+	}
+	return bytes
+}
+
 // replaySchedule merges a recording's writes, again and again, with steady streams of the modelled requests. It is a
 // loop.Schedule, and is not safe for concurrent use.
 type replaySchedule struct {

@@ -6,7 +6,9 @@ package recording
 
 import (
 	"bufio"
+	"cmp"
 	"compress/gzip"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -127,13 +129,15 @@ func write[T Header | line](w *writer, value T, reserved int64) error {
 }
 
 // Read reads a file.
-func Read(path string) (*Recording, error) {
+func Read(ctx context.Context, path string) (*Recording, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the recording: %w", err)
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }()                         // it was only read
+	defer context.AfterFunc(ctx, func() { _ = f.Close() })() // fails the next read
 	r, err := decode(f, BytesMax)
+	err = cmp.Or(ctx.Err(), err)
 	if err != nil {
 		return nil, fmt.Errorf("read the recording %s: %w", path, err)
 	}
@@ -142,7 +146,29 @@ func Read(path string) (*Recording, error) {
 
 var errForeign = errors.New("it was not written by sluice bench record, or has been unpacked or changed")
 
-func decode(in io.Reader, bytesMax int64) (*Recording, error) {
+var errTooLarge = errors.New("unpacked, it is larger than the limit of 1 GiB")
+
+// checkSize unpacks a file without parsing it, which is far quicker and needs no memory, and rewinds it. It skips a
+// pipe, and leaves all other errors to the parser.
+func checkSize(in io.ReadSeeker, bytesMax int64) error {
+	var bytes int64
+	if _, err := in.Seek(0, io.SeekStart); err != nil {
+		return nil //nolint:nilerr // a pipe can be read only once
+	}
+	if zip, err := gzip.NewReader(in); err == nil {
+		bytes, _ = io.CopyN(io.Discard, zip, bytesMax+1)
+	}
+	if bytes > bytesMax {
+		return errTooLarge
+	}
+	_, err := in.Seek(0, io.SeekStart)
+	return err
+}
+
+func decode(in io.ReadSeeker, bytesMax int64) (*Recording, error) {
+	if err := checkSize(in, bytesMax); err != nil {
+		return nil, err
+	}
 	zip, err := gzip.NewReader(in)
 	if errors.Is(err, gzip.ErrHeader) || errors.Is(err, io.EOF) {
 		return nil, errForeign
@@ -172,9 +198,11 @@ func decode(in io.Reader, bytesMax int64) (*Recording, error) {
 	}
 	switch {
 	case limited.N == 0:
-		return nil, errors.New("unpacked, it is larger than the limit of 1 GiB")
+		return nil, errTooLarge
 	case errors.Is(lines.Err(), io.ErrUnexpectedEOF), err == nil && lines.Err() == nil && !ended:
 		return nil, errors.New("its end is missing: the recorder was killed, or the copy is incomplete")
+	case err == nil && errors.Is(lines.Err(), bufio.ErrTooLong) && b.Format != "":
+		return nil, fmt.Errorf("it is damaged at line %d, which is too long", number+1)
 	case err != nil || lines.Err() != nil:
 		return nil, fmt.Errorf("it is damaged at line %d: %w", number, errors.Join(err, lines.Err()))
 	}

@@ -59,6 +59,9 @@ func TestBadFilesAreRefusedWithTheirCause(t *testing.T) {
 		{zipped(strings.Replace(whole, `"s":7`, `"s":-7`, 1)), "damaged at line 4"},
 		{zipped(strings.Replace(whole, `"seconds":2`, `"seconds":0.1`, 1)), "summary is impossible"},
 		{zipped(header + strings.Repeat(changes, 100) + summary), "larger than the limit"},
+		{zipped(header + "{\n" + strings.Repeat(changes, 1000)), "larger than the limit"}, // before any line is parsed
+		{zipped(strings.Replace(whole, `"reads":3`, `"reads":1e9`, 1)), "summary is impossible"},
+		{zipped(strings.Replace(whole, `"share":1`, `"share":1.5`, 1)), "summary is impossible"},
 	} {
 		_, err := decode(bytes.NewReader(c.file), 4000)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -108,5 +111,12 @@ func TestRenamingKeepsLengthsSlashesAndSharedPrefixes(t *testing.T) {
 	secret := []byte("/customers/a-very-secret-name")
 	if bytes.Contains(r.rename(secret), []byte("secret")) || bytes.Equal(r.rename(secret), newRenamer().rename(secret)) {
 		t.Errorf("the name can be told from %q", r.rename(secret))
+	}
+}
+
+func TestOverlongLineIsNamed(t *testing.T) {
+	_, err := decode(bytes.NewReader(zipped(header+strings.Repeat(" ", lineBytesMax+1))), BytesMax)
+	if err == nil || !strings.Contains(err.Error(), "damaged at line 2") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,9 +16,14 @@ type Scraper func(context.Context) (map[string]float64, error)
 
 // sample is the counters of all members at one time, with what the recorder's own watch had received until then.
 type sample struct {
-	at                  time.Time
-	members             []map[string]float64
-	ownEvents, ownBytes float64
+	at                               time.Time
+	members                          []map[string]float64
+	ownWatchers, ownEvents, ownBytes float64
+}
+
+// covers reports whether the sample includes a member.
+func (s sample) covers(member uint64) bool {
+	return slices.ContainsFunc(s.members, func(m map[string]float64) bool { return process.MayBeOf(m, member) })
 }
 
 func scrape(ctx context.Context, scrapers []Scraper, timeout time.Duration) (members []map[string]float64, _ error) {
@@ -81,7 +87,7 @@ func (s sample) ratesSince(first sample) *Rates {
 	for i, m := range s.members {
 		r.Watchers, before = r.Watchers+m[watchers], before+first.members[i][watchers]
 	}
-	r.Watchers = max(r.Watchers-1, before-1, 0)
+	r.Watchers = max(r.Watchers-s.ownWatchers, before-s.ownWatchers, 0)
 	const racingMax = 0.05 // of the recorder's own events, which it cannot count at the same moment as the members
 	if r.Events*seconds < racingMax*(s.ownEvents-first.ownEvents)+2 && r.Watchers == 0 {
 		r.Events = 0

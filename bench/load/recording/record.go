@@ -52,10 +52,13 @@ type recorder struct {
 	began         time.Time    // of the watch
 	lastWrite     time.Duration
 	totals        Totals
-	first, last   int64 // revisions of the cluster
+	first, last   int64  // revisions of the cluster
+	member        uint64 // that serves the watch
+	progress      progress
 }
 
 // Record writes a recording. Once the watch has begun, the end of ctx or of the connection only makes it shorter.
+// It fails if the watch cannot keep up with the writes.
 func Record(ctx context.Context, s Source, out io.Writer) (Summary, error) {
 	return record(ctx, s, out, BytesMax)
 }
@@ -133,7 +136,7 @@ func (r *recorder) watch(interrupt context.Context) (Summary, error) {
 		defer cancel()
 		defer context.AfterFunc(interrupt, cancel)()
 		summary.Rates, summary.Unmetered = r.sample(lasting)
-		if !r.responds(ctx) {
+		if !r.catchUp(ctx, interrupt) && !r.responds(ctx) {
 			end(errSilent)
 		}
 		end(errComplete) // after the last sample, which counts this watch
@@ -175,11 +178,11 @@ func (r *recorder) open(ctx context.Context, end context.CancelCauseFunc) (pb.Wa
 		err = errors.New(created.CancelReason)
 	}
 	r.first = created.GetHeader().GetRevision()
-	r.last = r.first
+	r.last, r.progress.revision, r.member = r.first, r.first, created.GetHeader().GetMemberId()
 	return stream, err
 }
 
-// receive writes the events until the stream ends, and returns why. failure is an error of the file.
+// receive writes the events until the stream ends, and returns why. failure means that the file is unusable.
 func (r *recorder) receive(stream pb.Watch_WatchClient) (cause, failure error) {
 	for {
 		response, err := stream.Recv()
@@ -187,12 +190,18 @@ func (r *recorder) receive(stream pb.Watch_WatchClient) (cause, failure error) {
 		case err != nil:
 			return fmt.Errorf("the connection was lost (%s)", rpctypes.ErrorDesc(err)), nil
 		case response.CompactRevision != 0:
-			return errors.New("a compaction overtook the watch"), nil
+			return errBehind, fmt.Errorf("%w (a compaction overtook the watch)", errBehind)
 		case response.Canceled:
 			return fmt.Errorf("the server cancelled the watch (%s)", response.CancelReason), nil
+		case len(response.Events) == 0:
+			continue
+		}
+		bytes := proto.Size(response)
+		if err := r.progress.advance(response, bytes); err != nil {
+			return err, err
 		}
 		r.events.Add(int64(len(response.Events)))
-		r.bytes.Add(int64(proto.Size(response)))
+		r.bytes.Add(int64(bytes))
 		r.lastWrite = time.Since(r.began)
 		micros := max(r.lastWrite.Microseconds(), 1)
 		for _, e := range response.Events {
@@ -213,7 +222,10 @@ func (r *recorder) receive(stream pb.Watch_WatchClient) (cause, failure error) {
 func (r *recorder) sample(ctx context.Context) (rates *Rates, unmetered string) {
 	take := func() (s sample, err error) {
 		s.members, err = scrape(context.WithoutCancel(ctx), r.Metrics, min(r.Timeout, sampleEvery/2))
-		s.at, s.ownEvents, s.ownBytes = time.Now(), float64(r.events.Load()), float64(r.bytes.Load())
+		s.at = time.Now()
+		if s.covers(r.member) { // behind a load balancer, another member may serve the watch
+			s.ownWatchers, s.ownEvents, s.ownBytes = 1, float64(r.events.Load()), float64(r.bytes.Load())
+		}
 		return s, err
 	}
 	first, failure := take()
@@ -244,10 +256,8 @@ func (r *recorder) share(ctx context.Context) float64 {
 	if r.Prefix == "" {
 		return 1
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	now, _ := pb.NewKVClient(r.Conn).Range(ctx, &pb.RangeRequest{Key: []byte(r.Prefix), CountOnly: true, Serializable: true})
-	all := max(now.GetHeader().GetRevision(), r.last) - r.first // without a response, up to the last recorded one
+	// Without a response, this counts up to the last recorded revision.
+	all := max(r.revision(context.WithoutCancel(ctx), time.Second), r.last) - r.first
 	if all == 0 {
 		return 1
 	}

@@ -43,8 +43,8 @@ func (s *server) Watch(stream pb.Watch_WatchServer) error {
 	return err
 }
 
-// recordFrom returns what a reader gets of the recording of s.
-func recordFrom(t *testing.T, s *server, bytesMax int64) *Recording {
+// recordFile returns the recording of s.
+func recordFile(t *testing.T, s *server, bytesMax int64) ([]byte, error) {
 	t.Helper()
 	listener, serving := bufconn.Listen(1<<16), grpc.NewServer()
 	pb.RegisterKVServer(serving, s)
@@ -63,10 +63,17 @@ func recordFrom(t *testing.T, s *server, bytesMax int64) *Recording {
 		Metrics: []Scraper{func(context.Context) (map[string]float64, error) { return nil, errors.New("status 404") }},
 	}
 	_, err = record(t.Context(), source, &file, bytesMax)
+	return file.Bytes(), err
+}
+
+// recordFrom returns what a reader gets of the recording of s.
+func recordFrom(t *testing.T, s *server, bytesMax int64) *Recording {
+	t.Helper()
+	file, err := recordFile(t, s, bytesMax)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := decode(&file, bytesMax)
+	r, err := decode(bytes.NewReader(file), bytesMax)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +82,6 @@ func recordFrom(t *testing.T, s *server, bytesMax int64) *Recording {
 
 func TestEndOfTheWatchGivesAShorterRecordingThatSaysWhy(t *testing.T) {
 	for want, last := range map[string]*pb.WatchResponse{
-		"a compaction overtook the watch":         {Canceled: true, CompactRevision: 9},
 		"the server cancelled the watch (denied)": {Canceled: true, CancelReason: "denied"},
 		"the connection was lost":                 nil,
 	} {
@@ -91,5 +97,12 @@ func TestFullFileEndsTheRecording(t *testing.T) {
 	r := recordFrom(t, &server{writes: 1000}, 2*summaryBytes)
 	if len(r.Writes) < 50 || len(r.Writes) == 1000 || !strings.Contains(r.Short, "size limit") {
 		t.Errorf("got %d writes, ended because %q", len(r.Writes), r.Short)
+	}
+}
+
+func TestWatchThatACompactionOvertakesFailsTheRecording(t *testing.T) {
+	_, err := recordFile(t, &server{writes: 5, last: &pb.WatchResponse{Canceled: true, CompactRevision: 9}}, BytesMax)
+	if !errors.Is(err, errBehind) {
+		t.Errorf("got %v", err)
 	}
 }

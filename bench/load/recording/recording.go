@@ -77,13 +77,14 @@ func (b *builder) add(l line, ended bool) error {
 }
 
 func (b *builder) checkSummary() error {
-	const rateMax = 1e12
-	numbers := []float64{b.Share}
-	if r := b.Rates; r != nil {
-		numbers = append(numbers, r.Reads, r.Txns, r.PlainWrites, r.Entries, r.Grants, r.Renewals, r.Events, r.SentBytes,
-			r.Watchers)
+	const requestsMax, totalMax = 5e6, 1e12 // per second; one request can cause many events and bytes
+	within := func(limit float64, numbers ...float64) bool {
+		return slices.Min(numbers) >= 0 && slices.Max(numbers) <= limit
 	}
-	if b.Seconds < 0 || b.Seconds > 2*DurationMax.Seconds() || slices.Min(numbers) < 0 || slices.Max(numbers) > rateMax ||
+	r := cmp.Or(b.Rates, new(Rates))
+	if !within(1, b.Share) || !within(2*DurationMax.Seconds(), b.Seconds) ||
+		!within(requestsMax, r.Reads, r.Txns, r.PlainWrites, r.Entries, r.Grants, r.Renewals) ||
+		!within(totalMax, r.Events, r.SentBytes, r.Watchers) ||
 		len(b.Writes) > 0 && b.Writes[len(b.Writes)-1].At > b.Length()+time.Millisecond {
 		return errors.New("the summary is impossible")
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"sluice/internal/datadir"
 	"sluice/internal/keyfile"
@@ -48,12 +49,34 @@ func CheckApart(paths ...string) error {
 	for i, path := range paths {
 		for _, earlier := range paths[:i] {
 			info, err := os.Stat(path)
-			if path != "" && earlier != "" && datadir.Same(path, earlier) && (err != nil || info.Mode().IsRegular()) {
+			if path != "" && earlier != "" && (err != nil || info.Mode().IsRegular()) &&
+				datadir.Same(resolve(path), resolve(earlier)) {
 				return fmt.Errorf("cannot save the results: %s is given twice, and would be overwritten", path)
 			}
 		}
 	}
 	return nil
+}
+
+// resolve follows the symbolic links of a path whose file need not exist.
+func resolve(path string) string {
+	const linksMax = 40 // as in Linux
+	for range linksMax {
+		dir, name := filepath.Split(path)
+		dir, err := filepath.EvalSymlinks(cmp.Or(dir, "."))
+		if err != nil {
+			break
+		}
+		target, err := os.Readlink(path)
+		if err != nil {
+			return filepath.Join(dir, name)
+		}
+		path = target
+		if !filepath.IsAbs(target) {
+			path = dir + string(filepath.Separator) + target // Join would remove ".." before links are resolved
+		}
+	}
+	return path
 }
 
 // CheckWritable reports a file that could not be written after a run. Of these, only results may replace the file of

@@ -47,3 +47,17 @@ func TestOnlyNewResultsMayReplaceTheEarlierOnes(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLinksToAMissingFileAreNotApartFromIt(t *testing.T) {
+	t.Chdir(t.TempDir())
+	err := errors.Join(os.Symlink("new", "link"), os.Symlink("link", "chain"), os.Symlink(".", "here"),
+		os.Symlink("loop", "loop"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for other, apart := range map[string]bool{"link": false, "chain": false, "here/new": false, "old": true, "loop": true} {
+		if err := CheckApart("new", other); (err == nil) != apart {
+			t.Errorf("%s: got %v", other, err)
+		}
+	}
+}
