@@ -129,7 +129,7 @@ var securitySpecs = []Spec{
 	},
 	{
 		Name: "cors", Type: OriginList, Field: "CORS",
-		Help: "Origins (scheme://host:port) whose web pages may call the JSON API, or * for all, as in etcd. " +
+		Help: "Origins (scheme://host[:port]) whose web pages may call the JSON API, or * for all, as in etcd. " +
 			"The pages of other origins are refused.",
 	},
 	{

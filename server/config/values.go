@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/browser"
 )
 
 // tuneValue collects settings, several to a flag or one to each.
@@ -69,7 +70,11 @@ func (v originsValue) Set(text string) error {
 		*v.set = append([]string{"*"}, *v.set...)
 		return nil
 	}
-	urls, err := ParseURLs(strings.Split(text, ","))
+	origins := strings.Split(text, ",")
+	for i, origin := range origins { // unlike etcd, accept an origin as a browser prints it
+		origins[i] = browser.ListedForm(strings.TrimSpace(origin))
+	}
+	urls, err := ParseURLs(origins)
 	if err != nil {
 		return err
 	}

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -38,7 +40,11 @@ func (w *Web) hosts(next http.Handler) http.Handler {
 func (w *Web) names(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if !isProbe(r.URL.Path) && browser.Rebindable(r) && !w.knowsName(r.Host) && !w.cfg.Member.AuthEnabled() {
-			refusePage(rw, r, "a browser may not use this host name without TLS or authentication", "http://"+r.Host)
+			origin := r.Header.Get("Origin")
+			if !hostListed([]string{hostOf(origin)}, r.Host) { // otherwise it has the port that a proxy may have dropped
+				origin = "http://" + r.Host
+			}
+			w.refusePage(rw, r, origin, "a browser may not use this host name without TLS or authentication", "")
 			return
 		}
 		next.ServeHTTP(rw, r)
@@ -46,9 +52,20 @@ func (w *Web) names(next http.Handler) http.Handler {
 }
 
 // knowsName reports whether the operator has named a host. One that is missing from --host-whitelist never gets here.
+// Ports and schemes do not count, because a proxy may change them.
 func (w *Web) knowsName(host string) bool {
+	names := func(origin string) bool { return origin == "*" || hostListed([]string{hostOf(origin)}, host) }
 	return !slices.Contains(w.cfg.HostWhitelist, "*") || hostListed(w.cfg.AdvertisedHosts, host) ||
-		slices.Contains(w.cfg.CORS, "*") || originListed(w.cfg.CORS, "http://"+host)
+		slices.ContainsFunc(w.cfg.CORS, names)
+}
+
+// hostOf returns the host of an HTTP origin without its port, or "" for any other origin.
+func hostOf(origin string) string {
+	u, err := url.Parse(origin)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
+		return ""
+	}
+	return u.Hostname()
 }
 
 // isProbe reports whether path is for monitoring services, many of which call themselves browsers.
@@ -71,7 +88,8 @@ func (w *Web) origins(next http.Handler) http.Handler {
 		case originListed(w.cfg.CORS, origin):
 			allowOrigin(rw.Header(), origin)
 		case origin != "" && browser.Foreign(r):
-			refusePage(rw, r, "requests from the pages of other origins are refused", origin)
+			w.refusePage(rw, r, origin, "requests from the pages of other origins are refused",
+				". If a reverse proxy serves both the page and this request, let it forward the Host header with its port")
 			return
 		}
 		if r.Method == http.MethodOptions {
@@ -82,13 +100,39 @@ func (w *Web) origins(next http.Handler) http.Handler {
 	})
 }
 
-func refusePage(rw http.ResponseWriter, r *http.Request, reason, origin string) {
+// refusePage also logs the remedy, because a browser hides the response from a foreign page.
+func (w *Web) refusePage(rw http.ResponseWriter, r *http.Request, origin, reason, alternative string) {
 	unserved.Explain(r.Context(), calls.Host)
-	if !strings.HasPrefix(origin, "http://") && !strings.HasPrefix(origin, "https://") {
-		origin = "*" // --cors cannot name a local file or an extension
+	origin = text.Clip(origin)
+	remedy := fmt.Sprintf("to allow it, list %q in --cors%s", browser.ListedForm(origin), alternative)
+	if hostOf(origin) == "" { // a local file, a sandboxed frame or an extension
+		remedy = "serve the page over HTTP or HTTPS, and list that origin in --cors"
 	}
-	http.Error(rw, fmt.Sprintf("%s; to allow it, list %q in --cors", reason, browser.ListedForm(origin)),
-		http.StatusForbidden)
+	if w.refused.add(origin) {
+		w.cfg.Logger.Warn("refused a web page", zap.String("origin", origin), zap.String("reason", reason),
+			zap.String("remedy", remedy))
+	}
+	http.Error(rw, reason+"; "+remedy, http.StatusForbidden)
+}
+
+// refusedOriginsMax bounds an originSet, which then starts again.
+const refusedOriginsMax = 256
+
+// originSet has the origins whose refusal has been logged.
+type originSet struct {
+	mu      sync.Mutex
+	origins []string
+}
+
+// add reports whether origin is new.
+func (s *originSet) add(origin string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.Contains(s.origins, origin) {
+		return false
+	}
+	s.origins = append(s.origins[:len(s.origins)%refusedOriginsMax], strings.Clone(origin))
+	return true
 }
 
 func allowOrigin(h http.Header, origin string) {

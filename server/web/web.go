@@ -81,6 +81,7 @@ type Web struct {
 	cfg     Config
 	facts   *serving.Facts
 	metrics http.Handler
+	refused originSet
 }
 
 // New registers the scrape handler's own families: once per Metrics.

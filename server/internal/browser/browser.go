@@ -15,12 +15,23 @@ func Foreign(r *http.Request) bool {
 		return site != "same-origin" && site != "none"
 	}
 	origin := r.Header.Get("Origin")
-	if origin == "" {
+	if origin == "" || isLibraryHandshake(r) {
 		return false
 	}
 	// The scheme is not compared, because a proxy may terminate TLS.
 	u, err := url.Parse(origin)
 	return err != nil || u.Host == "" || !strings.EqualFold(u.Host, r.Host)
+}
+
+func isHandshake(r *http.Request) bool {
+	return r.Method == http.MethodGet && strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
+}
+
+// isLibraryHandshake reports whether a program is opening a websocket. Many libraries derive an Origin from the URL,
+// which differs from Host behind a reverse proxy. A page can change no header of a handshake, so one sign of a browser
+// is enough. The Fetch standard makes browsers add Pragma, whatever their user agent and language are set to.
+func isLibraryHandshake(r *http.Request) bool {
+	return isHandshake(r) && !Sent(r) && r.Header.Get("Pragma") == "" && r.Header.Get("Sec-Fetch-Mode") == ""
 }
 
 // Sent reports whether a browser has sent the request. Browsers add an Origin to every method except GET and HEAD.
@@ -39,7 +50,10 @@ func Sent(r *http.Request) bool {
 // browser then takes the server for the page's own origin.
 func Rebindable(r *http.Request) bool {
 	// Browsers send Sec-Fetch-Site only over TLS or to loopback names, and a page cannot set it.
-	secure := r.TLS != nil || r.Header.Get("Sec-Fetch-Site") != "" || strings.HasPrefix(r.Header.Get("Origin"), "https:")
+	secure := r.TLS != nil || r.Header.Get("Sec-Fetch-Site") != ""
+	// Chromium omits that header from a handshake. A secure page cannot open a websocket without TLS, although it can
+	// submit a form.
+	secure = secure || isHandshake(r) && strings.HasPrefix(r.Header.Get("Origin"), "https:")
 	host := (&url.URL{Host: r.Host}).Hostname()
 	_, err := netip.ParseAddr(host)
 	return !secure && Sent(r) && err != nil && strings.Contains(host, ".") // nobody can register a name without a dot
@@ -49,7 +63,7 @@ func Rebindable(r *http.Request) bool {
 func ListedForm(origin string) string {
 	u, err := url.Parse(origin)
 	switch {
-	case err != nil || u.Port() != "":
+	case err != nil || u.Port() != "" || u.Host == "" || u.Path != "":
 		return origin
 	case u.Scheme == "http":
 		return origin + ":80"
