@@ -15,7 +15,8 @@ var operationSpecs = []Spec{
 	},
 	{
 		Name: "metrics-page", Type: Bool, Default: "true",
-		Help: "Serve /pipeline and its data on the metrics URLs too.",
+		Help: "Serve /pipeline and its data on the metrics URLs too. If clients need a certificate and " +
+			"authentication is off, a URL without TLS serves them only if this is given explicitly.",
 	},
 	{Name: "audit-log", Type: Text, Help: "File, or stdout, that gets one JSON line per call."},
 	{

@@ -303,3 +303,17 @@ func TestFailingOutput(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLogCannotControlATerminal(t *testing.T) {
+	for _, format := range []string{"json", "console"} {
+		var stderr bytes.Buffer
+		l := open(t, Streams{Stderr: &stderr}, func(c *config.Config) { c.LogFormat = format })
+		l.Warn("login failed", zap.String("user", "é\u009b2J\u202e\x7f\U000e0001"))
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if want := `"é\u009b2J\u202e\u007f\udb40\udc01"`; !strings.Contains(stderr.String(), want) {
+			t.Errorf("%s: got %q, want %s", format, &stderr, want)
+		}
+	}
+}

@@ -142,3 +142,29 @@ func TestPageShowsAClusterWithAnEtcdMember(t *testing.T) {
 		t.Error(fault)
 	}
 }
+
+func TestEndOfALoginClearsWhatItFetched(t *testing.T) {
+	needBrowser(t)
+	d := testkit.StartMember(t, "--bcrypt-cost=4", "--monitor-role=mon")
+	etcdctl := func(commands ...string) {
+		for _, command := range commands {
+			_, err := testkit.Etcdctl(t.Context(), d, strings.Fields(command)...)
+			testkit.Check(t, err)
+		}
+	}
+	etcdctl("put /payroll/x v", "user add root:p", "user grant-role root root", "user add mon:p", "role add mon",
+		"user grant-role mon mon", "auth enable")
+	b := open(t, d.Client+"/pipeline#storage")
+	mustAwait(t, b, `!byID("login").hidden`)
+	submitLogin(t, b, "root", "p")
+	awaitText(t, b, "#usage", `payroll`)
+
+	testkit.Check(t, d.Stop())
+	testkit.Check(t, d.Start(t.Context()))
+	awaitText(t, b, "#login-error", `^The login has ended`)
+	submitLogin(t, b, "mon", "p")
+	awaitText(t, b, "#usage-note", `Key names need the root role`)
+	if eval[bool](t, b, `/payroll/.test(byID("main").textContent)`) {
+		t.Error("the monitor role sees a key that root has fetched")
+	}
+}

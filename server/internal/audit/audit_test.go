@@ -96,7 +96,7 @@ func TestEachLevelIncludesTheLowerOnesAndEveryDenial(t *testing.T) {
 }
 
 func TestKeysSurviveEncoding(t *testing.T) {
-	for _, key := range []string{"/plain", "\x00\n\"\\\u2028", "\xff\xfe", "\ufffd"} {
+	for _, key := range []string{"/plain", "\x00\n\"\\\u2028", "\xff\xfe", "\ufffd", "\u009b2J\u202e\U000e0001"} {
 		var line struct {
 			Keys []struct {
 				Key    string
@@ -106,6 +106,9 @@ func TestKeysSurviveEncoding(t *testing.T) {
 		text := logged(t, Writes, func(l *Log) { put(l, key) })
 		if err := json.Unmarshal([]byte(text), &line); err != nil || line.Keys[0].Key+string(line.Keys[0].Base64) != key {
 			t.Errorf("%q became %s (%v)", key, text, err)
+		}
+		if strings.ContainsAny(text, "\u009b\u202e\u2028") {
+			t.Errorf("%q could control a terminal", text)
 		}
 	}
 }

@@ -2,8 +2,11 @@ package daemon
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
+	"sluice/runtime/settings"
+	"sluice/server/config"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/caller"
 )
@@ -42,6 +45,16 @@ func (d *Daemon) noLoginReason(r *http.Request) string {
 	return ""
 }
 
+// bypassesCertificates reports whether the page would show a caller without a certificate what only clients may see,
+// although the operator has not asked for that. With authentication, the page needs a role on every URL.
+func (d *Daemon) bypassesCertificates(r *http.Request) bool {
+	c := d.cfg
+	required := (c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != "") &&
+		slices.ContainsFunc(slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs), config.Secure)
+	return required && r.TLS == nil && c.Origin("metrics-page") == settings.FromDefault &&
+		!d.member.Tables().Auth.Enabled()
+}
+
 // metricsPages serves the metrics URLs, with the pipeline page unless --metrics-page is off.
 func (d *Daemon) metricsPages() http.Handler {
 	pages, withPage := d.roles().HTTP(d.web.Metrics()), d.cfg.Bool("metrics-page")
@@ -49,6 +62,9 @@ func (d *Daemon) metricsPages() http.Handler {
 		switch {
 		case r.URL.Path != "/" && !strings.HasPrefix(r.URL.Path, statuspage.PagePath):
 			pages.ServeHTTP(w, r)
+		case withPage && d.bypassesCertificates(r):
+			http.Error(w, "Clients need a certificate, so open the page on a client URL, or give --metrics-page=true.",
+				http.StatusForbidden)
 		case withPage:
 			w.Header().Set(noLoginHeader, "A metrics URL has no login: open the page on a client URL.")
 			pages.ServeHTTP(w, r.WithContext(caller.WithTLS(r.Context(), r.TLS)))

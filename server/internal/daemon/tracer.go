@@ -142,14 +142,24 @@ func defaultResource(c *config.Config) map[string]string {
 	return attributes
 }
 
-// jaegerURL returns the address of Jaeger's web page, or "" if the resource attributes do not have it.
-func jaegerURL(c *config.Config) (address string) {
+// jaegerURL returns the address of Jaeger's web page, or "" if the resource attributes do not have it. The monitor
+// role can read the result, so it has no credentials.
+func jaegerURL(c *config.Config) string {
+	var address string
 	for pair := range strings.SplitSeq(c.Trace.Environment["OTEL_RESOURCE_ATTRIBUTES"], ",") {
 		if key, value, _ := strings.Cut(pair, "="); strings.TrimSpace(key) == calls.JaegerAttribute {
 			address, _ = url.PathUnescape(strings.TrimSpace(value)) // an invalid value gives no link
 		}
 	}
-	return address
+	u, err := url.Parse(address)
+	if err != nil {
+		return ""
+	}
+	u.User = nil
+	if strings.Contains(u.String(), "@") { // an unescaped password can pass for a port and a path
+		return ""
+	}
+	return u.String()
 }
 
 // runTracer runs the tracer and the exporter until the tracer is closed.

@@ -50,15 +50,16 @@ func New(out io.Writer, pause time.Duration, dropped func(n uint64) []byte) *Wri
 
 // Write queues one line. It never fails: what finds no room, or comes after Close, is dropped and counted.
 func (w *Writer) Write(line []byte) (int, error) {
+	escaped := escape(line)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || len(w.pending)+len(line) > QueueBytesMax {
+	if w.closed || len(w.pending)+len(escaped) > QueueBytesMax {
 		w.lost++
 		w.drops++
 		w.cause = errSlow
 		return len(line), nil
 	}
-	w.pending = append(w.pending, line...)
+	w.pending = append(w.pending, escaped...)
 	w.wake.Signal()
 	return len(line), nil
 }

@@ -5,11 +5,18 @@ const LOGIN_POLL = 10000; // ms between two checks whether authentication is sti
 // showLogin handles the status 401. It shows the form, unless the member has said why no login can work here.
 async function showLogin(response) {
   const impossible = response.headers.get("Sluice-No-Login"), denied = /denied/.test(await response.text());
-  if (impossible) put(byID("login-error"), impossible);
-  else if (session.token) put(byID("login-error"), denied ? "This user does not have the root role." : "The login has ended, as it does after a restart or a change of users. Log in again.");
+  const reason = impossible || session.token && (denied ? "This user does not have the root role." : "The login has ended, as it does after a restart or a change of users. Log in again.");
   session.token = "";
+  if (state.last) { // the next user may have a lesser role, and only a reload clears every view and pending request
+    history.replaceState({ reason }, "");
+    location.reload();
+  } else {
+    const shown = reason || history.state?.reason;
+    if (shown) put(byID("login-error"), shown);
+    history.replaceState(null, "");
+  }
   byID("main").hidden = true;
-  byID("login").hidden = false;
+  byID("login").hidden = Boolean(state.last); // the reload would discard any input
   byID("login-form").hidden = Boolean(impossible);
   put(byID("cluster"), "");
   pulse("wait", "waiting for a login");
