@@ -59,7 +59,6 @@ func TestBadFilesAreRefusedWithTheirCause(t *testing.T) {
 		{zipped(strings.Replace(whole, `"s":7`, `"s":-7`, 1)), "damaged at line 4"},
 		{zipped(strings.Replace(whole, `"seconds":2`, `"seconds":0.1`, 1)), "summary is impossible"},
 		{zipped(header + strings.Repeat(changes, 100) + summary), "larger than the limit"},
-		{zipped(header + "{\n" + strings.Repeat(changes, 1000)), "larger than the limit"}, // before any line is parsed
 		{zipped(strings.Replace(whole, `"reads":3`, `"reads":1e9`, 1)), "summary is impossible"},
 		{zipped(strings.Replace(whole, `"share":1`, `"share":1.5`, 1)), "summary is impossible"},
 	} {
@@ -117,6 +116,13 @@ func TestRenamingKeepsLengthsSlashesAndSharedPrefixes(t *testing.T) {
 func TestOverlongLineIsNamed(t *testing.T) {
 	_, err := decode(bytes.NewReader(zipped(header+strings.Repeat(" ", lineBytesMax+1))), BytesMax)
 	if err == nil || !strings.Contains(err.Error(), "damaged at line 2") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestSizeIsCheckedBeforeAnyLineIsParsed(t *testing.T) {
+	_, err := decode(bytes.NewReader(zipped(header+"{\n"+strings.Repeat(changes, 10_000))), 500_000)
+	if err == nil || !strings.Contains(err.Error(), "larger than the limit") {
 		t.Errorf("got %v", err)
 	}
 }
