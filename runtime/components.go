@@ -8,6 +8,7 @@ import (
 
 	"sluice/internal/periodic"
 	"sluice/runtime/offline/usage"
+	"sluice/runtime/start/compare"
 	"sluice/runtime/workers"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/leadership"
@@ -122,12 +123,19 @@ func (m *Member) buildMonitors() {
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{
 		Name: m.cfg.Name, ClientURLs: m.cfg.AdvertiseClientURLs, ClusterID: m.boot.ClusterID,
 		Store: m.apply, Proposer: proposer, DecideVersion: m.versions.Decide, Ready: m.ready,
-		AwaitRole: func(ctx context.Context) error { // both are built later
+		AwaitRole: func(ctx context.Context) error { // these are built later
+			if err := m.comparison.Await(ctx); err != nil {
+				return err
+			}
 			if err := m.net.announce(ctx); err != nil {
 				return err
 			}
 			return m.workers.Promotion.Await(ctx, m.env)
 		},
+	})
+	m.comparison = compare.New(m.env, compare.Config{
+		Restarted: m.boot.Existing, Store: m.apply, Network: &m.net, Fence: m.fence, Applied: m.Applied,
+		Publish: m.publisher.Repeat, Damaged: func() bool { return m.workers.Board.Local().ChangedValues > 0 },
 	})
 }
 

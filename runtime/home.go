@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 
+	"sluice/runtime/start/compare"
 	"sluice/runtime/start/lineage"
 	"sluice/runtime/workers/leases"
 	"sluice/tracing"
@@ -17,6 +18,7 @@ func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers[leases.CallRenewals] = m.leases.ServeRenewals
 	answers[leases.CallQueries] = m.leases.ServeQueries
 	answers[lineage.Call] = m.net.lineage.Serve
+	answers[compare.Call] = m.comparison.Serve
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}

@@ -20,6 +20,7 @@ import (
 	"sluice/runtime/offline/usage"
 	"sluice/runtime/reconfig"
 	"sluice/runtime/start/bootstrap"
+	"sluice/runtime/start/compare"
 	"sluice/runtime/start/retired"
 	"sluice/runtime/workers"
 	"sluice/runtime/workers/fence"
@@ -88,6 +89,7 @@ type Member struct {
 	suspender  *leases.Suspender
 	alarms     system.Alarms
 	publisher  *system.Publisher
+	comparison *compare.Worker
 	versions   *monitor.Versions
 	corruption *monitor.Corruption
 	disk       *monitor.Disk

@@ -236,6 +236,13 @@ func workerLoops() []loop {
 		{name: "publisher", finding: stops, run: guardedPublisher, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),
 		}},
+		{
+			name: "history-comparer", finding: condition.Fenced,
+			run: func(m *Member) runFunc { return m.comparison.Run },
+			sends: []Edge{
+				blocking("propose", "member attributes"),
+			},
+		},
 		{name: "versions", finding: stops, run: func(m *Member) runFunc { return m.versions.Run }, sends: []Edge{
 			blocking("propose", "cluster version, end of a downgrade"),
 		}},

@@ -74,8 +74,12 @@ func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 	if s.core.auth.Table() != rights {
 		s.publish() // a snapshot of the database must not show a later value while readers see the old permissions
 	}
-	if kind == KindAlarm {
+	switch kind {
+	case KindAlarm:
 		s.offerView()
+	case KindClusterMemberAttrSet:
+		s.takeFingerprint()
+	default:
 	}
 	end = tracing.Clock()
 	if kind == KindNone || kind == KindConfChange {

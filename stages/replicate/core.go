@@ -91,6 +91,11 @@ type core struct {
 	backoff  backoff
 	bootTerm uint64
 
+	logger            raft.Logger
+	unconfirmedCommit uint64            // the commit index at boot, until a leader has sent one that is as high; then 0
+	challengedAt      int64             // lastTick at the latest challenge
+	contradicted      map[uint64]uint64 // by member: the last term in which it led with a log that contradicts this one
+
 	lastTick  int64  // when, 0 before the first
 	frozen    bool   // a tick came late and leadership was not confirmed since
 	frozenTil uint64 // the read round that confirms it, first asked after the freeze; 0 until one is stepped
@@ -202,6 +207,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	st := c.node.BasicStatus()
 	c.commit, c.standing.Term = st.GetCommit(), st.GetTerm()
 	c.bootTerm, c.syncedTerm = st.GetTerm(), lg.hardState.GetTerm()
+	c.logger, c.unconfirmedCommit, c.contradicted = l, c.commit, make(map[uint64]uint64)
 	c.advanceStored()
 	c.gate.append(b.Entries)
 	c.gate.synced(lg.hardState.GetCommit())
@@ -223,6 +229,7 @@ func (c *core) configured(conf *raftpb.ConfState) {
 	c.trails.forget(c.within)
 	maps.DeleteFunc(c.heardAt, func(id uint64, _ int) bool { return !c.within(id) })
 	maps.DeleteFunc(c.respondedAt, func(id, _ uint64) bool { return !c.within(id) })
+	maps.DeleteFunc(c.contradicted, func(id, _ uint64) bool { return !c.within(id) })
 	maps.DeleteFunc(c.sentAppends, func(id uint64, _ *sentAppends) bool { return !c.within(id) })
 	c.checkOffer()
 }

@@ -24,7 +24,7 @@ func (c *core) peer(in PeerInput) {
 }
 
 func (c *core) receive(m *raftpb.Message) {
-	if !admissible(m) || m.GetTo() != c.set.ID || c.fromResigned(m) {
+	if !admissible(m) || m.GetTo() != c.set.ID || c.fromResigned(m) || !c.screen(m) {
 		return
 	}
 	if isDenial(m) {

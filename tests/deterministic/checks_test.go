@@ -297,7 +297,8 @@ func (p *process) checkRead(floor uint64) {
 // heartbeat response for the repetition's. It may forward a request that it has received, even one of its own.
 func (p *process) checkReadContext(m *raftpb.Message) {
 	context, allowed := readContext(m), 0
-	if context-p.firstID <= idsMax {
+	if len(context) > 8 && m.GetFrom() == p.id || // a check of the leader's commit index
+		len(context) == 8 && binary.BigEndian.Uint64([]byte(context))-p.firstID <= idsMax {
 		allowed = 1
 	}
 	p.contexts[context]++
@@ -306,9 +307,7 @@ func (p *process) checkReadContext(m *raftpb.Message) {
 	}
 }
 
-func readContext(m *raftpb.Message) uint64 {
-	return binary.BigEndian.Uint64(m.GetEntries()[0].GetData())
-}
+func readContext(m *raftpb.Message) string { return string(m.GetEntries()[0].GetData()) }
 
 // checkStrictChange requires that a change which passed the strict check leaves a live quorum. A voter is live if a
 // response of its has reached the leader since the client's call, and it has stored what was committed by then.

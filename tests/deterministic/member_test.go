@@ -57,7 +57,7 @@ type process struct {
 	unread      []uint64                 // senders of the responses in replicate's inbox
 	heard       map[uint64]time.Duration // by member: when replicate last read a response from it
 	stored      map[uint64]uint64        // by member: the last entry that it has acknowledged to this process
-	contexts    map[uint64]int           // by read-index context: how many more it has sent than received
+	contexts    map[string]int           // by read-index context: how many more it has sent than received
 	traffic     map[uint64]*traffic      // by member
 	program     program
 	streams     map[*member]*process // the readers of its streams
@@ -67,7 +67,7 @@ type process struct {
 
 func newProcess(m *member) *process {
 	return &process{
-		member: m, heard: map[uint64]time.Duration{}, stored: map[uint64]uint64{}, contexts: map[uint64]int{},
+		member: m, heard: map[uint64]time.Duration{}, stored: map[uint64]uint64{}, contexts: map[string]int{},
 		unsyncedMax: m.sim.unsyncedBytes(), traffic: map[uint64]*traffic{},
 		program: pick(m.sim.rng, m.sim.programs...), streams: map[*member]*process{},
 	}

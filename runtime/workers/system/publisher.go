@@ -49,15 +49,9 @@ func NewPublisher(env worker.Env, cfg PublisherConfig) *Publisher {
 //
 // Rule: contract/disk-and-peer.md section 7.3.
 func (p *Publisher) Run(ctx context.Context) error {
-	req := &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-		Member_ID: p.env.ID,
-		MemberAttributes: &membershippb.Attributes{
-			Name: p.cfg.Name, ClientUrls: p.cfg.ClientURLs,
-		},
-	}}
 	var warned time.Time
 	for {
-		result, err := p.proposeAttributes(ctx, req)
+		result, err := p.proposeAttributes(ctx)
 		switch {
 		case err == nil && result.Err == nil:
 			p.env.Log.Info("published local member to cluster through raft",
@@ -92,15 +86,27 @@ func (p *Publisher) Run(ctx context.Context) error {
 	}
 }
 
+// Repeat proposes the attributes once more, and waits until they are applied.
+func (p *Publisher) Repeat(ctx context.Context) error {
+	_, err := p.proposeAttributes(ctx)
+	return err
+}
+
 // errInSnapshot cancels a proposal whose effect has arrived in a snapshot.
 var errInSnapshot = errors.New("proposal is covered by a snapshot")
 
 // installedPoll is how often proposeAttributes checks for a new snapshot.
 const installedPoll = 10 * time.Millisecond
 
-// proposeAttributes proposes req and waits for its result. The entry may be covered by the snapshot that a new member
+// proposeAttributes proposes them and waits for the result. The entry may be covered by the snapshot that a new member
 // starts from. No result arrives then, so it also watches the membership.
-func (p *Publisher) proposeAttributes(ctx context.Context, req *pb.InternalRaftRequest) (wire.Result, error) {
+func (p *Publisher) proposeAttributes(ctx context.Context) (wire.Result, error) {
+	req := &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
+		Member_ID: p.env.ID,
+		MemberAttributes: &membershippb.Attributes{
+			Name: p.cfg.Name, ClientUrls: p.cfg.ClientURLs,
+		},
+	}}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var polling sync.WaitGroup
 	defer polling.Wait()

@@ -38,3 +38,16 @@ func (t *Table) Check(r backend.Reader, ttlMin int64) (digest uint32, err error)
 	}
 	return digest, err
 }
+
+// Digest returns a checksum of the IDs and granted TTLs that is equal on members that have applied the same entries.
+func (t *Table) Digest() (digest uint32) {
+	castagnoli := crc32.MakeTable(crc32.Castagnoli)
+	line := make([]byte, 16)
+	t.Each(func(l Info) bool {
+		binary.BigEndian.PutUint64(line, uint64(l.ID))
+		binary.BigEndian.PutUint64(line[8:], uint64(max(l.TTL, ttlMinMax)))
+		digest = crc32.Update(digest, castagnoli, line)
+		return true
+	})
+	return digest
+}
