@@ -12,7 +12,8 @@ import (
 var Err = errors.New("a stored value has changed")
 
 // ErrSum says that the records of a database do not have the sum of checksums that was stored with them.
-var ErrSum = errors.New("a key or value has changed since it was written: the stored sum of checksums does not match")
+var ErrSum = errors.New(
+	"a key, value, user, role or lease has changed since it was written: the stored sum of checksums does not match")
 
 // Value identifies one damaged record. Its JSON keys are a storage format.
 //

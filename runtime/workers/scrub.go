@@ -4,15 +4,24 @@ import (
 	"cmp"
 	"context"
 
+	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/scrub"
 	"sluice/stages/apply"
 )
 
 func (w *Set) buildScrubber() {
 	cfg := w.ScrubConfig()
-	cfg.Marker = w.Fence.Marker
+	cfg.Marker = func() (fence.Marker, bool) {
+		marker, fenced := w.Fence.Marker()
+		if w.Integrity.Unconfirmable() { // a sole voter would lift a precaution by itself
+			marker.Reason = fence.DataDiffers
+		}
+		return marker, fenced
+	}
 	cfg.BeforeLift = func() error {
-		w.Integrity.Confirmed()
+		if err := w.Integrity.Confirmed(); err != nil {
+			return err
+		}
 		return w.stages.ClearAlarms()
 	}
 	w.Scrubber = scrub.New(w.env, cfg, scrub.Ports{

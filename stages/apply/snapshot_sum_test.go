@@ -1,13 +1,21 @@
 package apply
 
 import (
+	"bytes"
+	"errors"
 	"io"
 	"math/rand/v2"
+	"os"
 	"regexp"
+	"strings"
+	"sync/atomic"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/changed"
 	"sluice/stages/apply/mvcc"
 	"sluice/tests/testkit/longtest"
 )
@@ -82,5 +90,70 @@ func TestHealthySnapshotMatchesItsSum(t *testing.T) {
 		}
 		view.Release()
 		must(t, stream.Close())
+	}
+}
+
+// differences counts what is reported as a difference between the database and the state in memory.
+type differences struct {
+	changed.Ignore
+	count atomic.Int32
+}
+
+func (d *differences) Differs(error)    { d.count.Add(1) }
+func (*differences) Matches()           {}
+func (*differences) Summed(_, _ uint32) {}
+
+func TestChangedRoleReachesNoSnapshotOrBackup(t *testing.T) {
+	for _, check := range []func(*testing.T, *Stage) error{snapshotError, downloadError} {
+		dir, found := t.TempDir(), new(differences)
+		m := startWithoutRemaps(t, dir, func(c *Config) { c.Store.Changed = found })
+		m.do(&request{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "app"}},
+			&request{AuthRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{
+				Name: "app", Perm: &authpb.Permission{Key: []byte("/app/"), RangeEnd: []byte("/app0")},
+			}})
+		must(t, check(t, m.stage))
+		editInPlace(t, dir, replacing("/app0", "/qpp0"))
+		if err := check(t, m.stage); err == nil || found.count.Load() == 0 {
+			t.Errorf("got %v and %d reports, want a failure and a report", err, found.count.Load())
+		}
+		m.kill()
+	}
+}
+
+func TestSnapshotDuringAnInstallReportsNoDamage(t *testing.T) {
+	leader := start(t, t.TempDir(), nil)
+	defer leader.stop()
+	leader.do(put("a", "1"), put("a", "2"), put("a", "3"), put("a", "4"))
+	_, results := leader.do(&request{Compaction: &pb.CompactionRequest{Revision: 5, Physical: true}})
+	<-results[0].Physical
+	stream, err := leader.stage.Snapshot(t.Context())
+	must(t, err)
+	var image bytes.Buffer
+	_, err = stream.WriteTo(&image)
+	must(t, errors.Join(err, stream.Close()))
+
+	clock, found := new(hookedClock), new(differences)
+	m := start(t, t.TempDir(), func(c *Config) { clock.Clock, c.Clock, c.Store.Changed = c.Clock, clock, found })
+	defer m.stop()
+	m.do(put("a", "1"), put("a", "2"))
+	replaced, checked := make(chan struct{}), make(chan struct{})
+	pause := func() { // between the replacement of the file and the publication of its index
+		if index, _ := m.disk.Durable(); index == stream.Index && m.stage.Installed() == 0 && clock.hook.Swap(nil) != nil {
+			close(replaced)
+			<-checked
+		}
+	}
+	must(t, os.WriteFile(m.cfg.SnapshotFile(stream.Index), image.Bytes(), 0o600))
+	verify, err := m.stage.snapshotVerifier()
+	must(t, err)
+	clock.hook.Store(&pause)
+	m.send(Install{&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &stream.Index, Term: &stream.Term}}})
+	<-replaced
+	installed := m.disk.Acquire() // what a snapshot pins if its seal has come just before the install
+	err = verify(t.Context(), installed)
+	installed.Release()
+	close(checked)
+	if found.count.Load() > 0 || err == nil || !strings.Contains(err.Error(), "replaced") {
+		t.Errorf("got %v and %d reports of damage, want an error about the install and no report", err, found.count.Load())
 	}
 }

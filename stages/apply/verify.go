@@ -29,7 +29,7 @@ const bytesPerView = 256 << 20
 // restore. It also compares the records up to revision with the index, so that a changed key or value reaches neither a
 // backup nor another member. It reads only r: a view's own reader may wait for a remap, which waits for r.
 func (s *Stage) verifyImage(ctx context.Context, r backend.Reader, revision int64, generation int) error {
-	if err := verifyTables(r); err != nil {
+	if err := s.verifyImageTables(r, generation); err != nil {
 		return err
 	}
 	acquire := func() (*mvcc.View, func()) {
@@ -52,6 +52,16 @@ func verifyTables(r backend.Reader) (err error) {
 	_, authErr := auth.Load(r, discardWrites{}, nil)
 	_, alarmErr := alarms.Load(r, discardWrites{})
 	return backend.Report(r, cmp.Or(membersErr, leaseErr, authErr, alarmErr, checkTables(r)))
+}
+
+// verifyImageTables is verifyTables for a snapshot. It also compares the users, roles and leases with their stored sum.
+func (s *Stage) verifyImageTables(r backend.Reader, generation int) (err error) {
+	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
+	if err := verifyTables(r); err != nil || !backend.TablesDiffer(r) {
+		return err
+	}
+	s.audit(generation, changed.ErrSum)
+	return changed.ErrSum
 }
 
 // audit reports a difference between the database and the state in memory, or nil once a snapshot has replaced both.

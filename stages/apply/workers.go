@@ -69,6 +69,7 @@ func (s *Stage) SnapshotForPeer(ctx context.Context) (*backend.SnapshotStream, e
 	if err != nil {
 		return nil, err
 	}
+	generation := s.Installed()
 	return s.checkedSnapshot(ctx, func(ctx context.Context, r backend.Reader) error {
 		view := s.View()
 		strayed := view.KV.CompactionStrayed()
@@ -82,7 +83,7 @@ func (s *Stage) SnapshotForPeer(ctx context.Context) (*backend.SnapshotStream, e
 		case !intact:
 			return verify(ctx, r)
 		}
-		return verifyTables(r)
+		return s.verifyImageTables(r, generation)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	bolt "go.etcd.io/bbolt"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -130,7 +131,7 @@ func TestSoundMemberServesAndOutlastsTwoWithAMismatch(t *testing.T) {
 	wantNoSumMismatch(t, sound)
 }
 
-func TestSoleMemberReportsDamageFromBeforeItsStartAndKeepsItsBackups(t *testing.T) {
+func TestSoleMemberServesNothingAfterDamageUntilThatIsAccepted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	d := testkit.StartMember(t, "--scrub-interval=100ms", "--backup-dir="+dir, "--backup-interval=200ms",
@@ -147,17 +148,19 @@ func TestSoleMemberReportsDamageFromBeforeItsStartAndKeepsItsBackups(t *testing.
 		if out, err := doctorOf(t, d); err == nil || !strings.Contains(out, sumMismatch) {
 			t.Errorf("the doctor does not report the damage: %v\n%s", err, out)
 		}
-		testkit.Start(t, d)
+		check(t, d.Spawn())
+		awaitFencedProbe(t, d)
 		if out, err := statusOf(t, d); err == nil || !strings.Contains(out, "member/snap/changed-values") {
 			t.Fatalf("the status does not report the damage and the way out: %v\n%s", err, out)
 		}
 		client = connect(t, "", d)
-		check(t, errOf(client.Put(bounded(t), "other", "value")))
-		check(t, errOf(client.Defragment(bounded(t), d.Client)))
-		if err := downloadSnapshot(bounded(t), client); err == nil || !strings.Contains(err.Error(), sumMismatch) {
-			t.Errorf("a snapshot ended with %v", err)
+		patiently.Metric(t, d, "sluice_scrub_rounds_total", 2) // its own scrubs do not lift the fence
+		awaitFencedProbe(t, d)
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		if readAmount(ctx, t, client) == nil || downloadSnapshot(bounded(t), client) == nil {
+			t.Error("the member has served a read or a snapshot")
 		}
-		patiently.Metric(t, d, "sluice_backup_failures_total", 2)
+		cancel()
 		if now := backupsIn(t, dir, ""); !slices.Equal(now, sound) {
 			t.Errorf("the backups were %v, and are %v", sound, now)
 		}
@@ -172,7 +175,7 @@ func TestSoleMemberReportsDamageFromBeforeItsStartAndKeepsItsBackups(t *testing.
 
 	check(t, d.Stop())
 	replaceInFile(t, databaseOf(d), damagedAmount, "amount=5000")
-	testkit.Start(t, d)
+	check(t, d.Spawn())
 	patiently.Log(t, d, sumMismatch, 1) // the accepted data is protected again
 }
 
@@ -191,7 +194,8 @@ func TestDamageBeforeAStartIsFoundInEveryKindOfRecord(t *testing.T) {
 			check(t, errOf(client.Delete(ctx, "deleted key")))
 			check(t, d.Stop())
 			replaceInFile(t, databaseOf(d), target, strings.ToUpper(target))
-			testkit.Start(t, d)
+			check(t, d.Spawn())
+			awaitFencedProbe(t, d)
 			if log := testkit.WholeLog(t, d); !strings.Contains(log, sumMismatch) ||
 				!strings.Contains(log, "finished defragmenting") {
 				t.Errorf("want a defragmentation at the start, and then a mismatch:\n%s", log)

@@ -23,7 +23,7 @@ type Facts struct {
 	AuthEnabled     bool
 	HasRecords      bool  // bucket key is not empty
 	MetaPageLost    bool  // one meta page is invalid, as after a power loss; the facts are those of the other
-	SumDiffers      bool  // a key or value has changed; only with Options.AllowChanged
+	SumDiffers      bool  // a key, value, user, role or lease has changed; only with Options.AllowChanged
 	HasTrailer      bool  // verified unless Options.Trailer is IgnoreTrailer
 	Bytes           int64 // the size of the file without its trailer
 }

@@ -8,9 +8,8 @@
 // Any other difference between the database and the index, such as a changed key, fences the member on the same
 // condition. It is forgotten after a clean scrub pass or a received snapshot. Only its fence survives a restart.
 //
-// Damage from before a start shows as a mismatch with the database's sum of checksums, which names no value. A member
-// with other voters is then fenced until a scrub pass has decided. A sole voter serves, and reports the mismatch until
-// the operator accepts or replaces the data.
+// Damage from before a start shows as a mismatch with the database's sum of checksums, which names no value. The member
+// is then fenced until a scrub pass has compared it with other voters, or the operator accepts or replaces the data.
 package integrity
 
 import (

@@ -11,7 +11,7 @@ import (
 )
 
 // unidentifiedDetail is the detail of the fence for a mismatch with the stored sum.
-const unidentifiedDetail = "the keys and values do not match their stored sum of checksums"
+const unidentifiedDetail = "the data does not match its stored sum of checksums"
 
 // Summed implements changed.Auditor. A mismatch is listed like a changed value, so it stops backups and survives
 // restarts. No sum is stored while it is listed, so a matching one belongs to a database that has replaced this one.
@@ -30,25 +30,39 @@ func (g *Guard) Summed(stored, found uint32) {
 	g.FenceUnidentified()
 }
 
-// FenceUnidentified fences a member that has an unidentified changed value, unless it is the only voter. Any read may
-// return that value, so the member does not wait until another voter is known to be sound. The fence is a precaution:
-// a scrub pass lifts or confirms it.
+// FenceUnidentified fences a member that has an unidentified changed value. Any read may return that value, so the
+// member does not wait until another voter is known to be sound. The fence is a precaution: a scrub pass lifts or
+// confirms it. That of a sole voter ends here, once the operator has accepted the data.
 //
 // It must be called once the membership is known, and before the member serves.
 func (g *Guard) FenceUnidentified() {
-	others, _ := g.cfg.Voters()
-	_, fenced := g.cfg.Fence.Marker()
-	if len(others) > 0 && !fenced && slices.ContainsFunc(g.Known(), changed.Value.Unidentified) {
+	others, ok := g.cfg.Voters()
+	marker, fenced := g.cfg.Fence.Marker()
+	switch listed := slices.ContainsFunc(g.Known(), changed.Value.Unidentified); {
+	case !ok:
+	case listed && !fenced:
 		g.cfg.Fence.Raise(fence.Disputed, unidentifiedDetail)
+	case !listed && fenced && len(others) == 0 && marker.Detail == unidentifiedDetail:
+		if err := g.cfg.Fence.Lift("the data has been accepted"); err != nil {
+			g.env.Log.Error("cannot lift the fence; a scrub pass will try again", zap.Error(err))
+		}
 	}
 }
 
-// Confirmed reports that a scrub pass of the fenced member has agreed with a majority. That of a sole voter proves
-// nothing.
-func (g *Guard) Confirmed() {
-	if others, _ := g.cfg.Voters(); len(others) > 0 {
-		g.forgetUnidentified("a scrub pass has agreed with a majority")
+// Unconfirmable reports whether the member has an unidentified changed value, and no other voter to compare with.
+func (g *Guard) Unconfirmable() bool {
+	others, _ := g.cfg.Voters()
+	return len(others) == 0 && slices.ContainsFunc(g.Known(), changed.Value.Unidentified)
+}
+
+// Confirmed reports that a scrub pass of the fenced member has agreed with a majority. It returns an error if
+// the fence must stay, because the pass of a sole voter proves nothing.
+func (g *Guard) Confirmed() error {
+	if g.Unconfirmable() {
+		return changed.ErrSum
 	}
+	g.forgetUnidentified("a scrub pass has agreed with a majority")
+	return nil
 }
 
 func (g *Guard) forgetUnidentified(reason string) {
@@ -66,7 +80,7 @@ func (g *Guard) logUnidentified() {
 }
 
 func unidentifiedCondition() condition.Condition {
-	return condition.ChangedValue.Bad("{member} has a key or value that changed on its disk, cannot tell which, and " +
-		"takes no backups. If it has peers and stays fenced, repair or replace it. If it is the only voter, restore a " +
+	return condition.ChangedValue.Bad("{member} has a key, value, user, role or lease that changed on its disk, and " +
+		"cannot tell which. If it has peers and stays fenced, repair or replace it. If it is the only voter, restore a " +
 		"backup, or stop it and delete member/snap/" + fileName + " to accept the data.")
 }

@@ -8,7 +8,7 @@ import (
 
 func TestSnapshotWithAWrongSumFencesUntilItIsConfirmedOrReplaced(t *testing.T) {
 	for name, resolve := range map[string]func(*member){
-		"confirmed": func(m *member) { m.Confirmed() },
+		"confirmed": func(m *member) { _ = m.Confirmed() },
 		"replaced":  func(m *member) { m.Summed(3, 3) },
 	} {
 		cluster := newCluster(t, 3)
@@ -32,9 +32,11 @@ func TestSnapshotWithAWrongSumFencesUntilItIsConfirmedOrReplaced(t *testing.T) {
 func TestSoleVoterCannotConfirmItsOwnData(t *testing.T) {
 	m := newCluster(t, 1)[0]
 	m.Summed(1, 2)
-	m.Confirmed()
-	m.tick()
-	if known := m.Known(); m.fenced() || len(known) != 1 || known[0].Error() != changed.ErrSum.Error() {
-		t.Errorf("got %v and the fence %q, want the mismatch and no fence", known, m.marker)
+	err := m.Confirmed()
+	for range behindReviews + 1 {
+		m.tick()
+	}
+	if known := m.Known(); err == nil || !m.fenced() || len(known) != 1 || known[0].Error() != changed.ErrSum.Error() {
+		t.Errorf("got %v, %v and the fence %q, want the mismatch and a fence", known, err, m.marker)
 	}
 }

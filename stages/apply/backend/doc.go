@@ -57,7 +57,8 @@
 //     alarms and authentication settings. It is the sequence number of bucket meta, which etcd ignores. A file last
 //     written by another program has none until the first commit.
 //
-// Each commit also stores a [RecordSum]. A mismatch with it does not stop the member: see package mvcc.
+// Each commit also stores a [RecordSum], and a sum of the users, roles and leases. A mismatch with either does not stop
+// the member: see package mvcc.
 //
 // One invalid meta page at the start is no damage, because a power loss can cause it. The member uses the previous
 // commit, if the log still reaches back to it. If a write fails while the file has an undiscovered damaged page,

@@ -56,8 +56,18 @@ func (s Seal) pairs() []pair {
 
 // commit writes the buffers, oldest first, to f in one transaction. keep chooses among their changes; nil
 // takes all. It calls giveWay every commitYield changes.
+//
+// Without keep, it adds the sum of the tables to the last seal. A copy that repeats the buffers takes it from there.
 func (f *file) commit(set []*buffer, keep func(c change) bool, giveWay func()) (bolt.TxStats, error) {
-	if err := f.checkNewest(func(tree *boltfile.File) error { return walkWrites(tree, set, nil) }); err != nil {
+	sum := &set[len(set)-1].seal.Records
+	var tables tableSum
+	err := f.checkNewest(func(tree *boltfile.File) (err error) {
+		if keep == nil && sum.Valid {
+			tables, err = committedTableSum(tree)
+		}
+		return cmp.Or(err, walkWrites(tree, set, nil))
+	})
+	if err != nil {
 		return bolt.TxStats{}, err
 	}
 	return f.update(func(tx *bolt.Tx) error {
@@ -81,13 +91,17 @@ func (f *file) commit(set []*buffer, keep func(c change) bool, giveWay func()) (
 				if written++; written%commitYield == 0 {
 					giveWay()
 				}
+				tables.update(into[c.bucket], c)
 				return c.write(into[c.bucket])
 			})
 			if err != nil {
 				return err
 			}
 		}
-		return writeRecordSum(tx, set[len(set)-1].seal.Records)
+		if keep == nil {
+			sum.tables = tables
+		}
+		return writeRecordSum(tx, *sum)
 	})
 }
 

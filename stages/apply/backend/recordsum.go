@@ -1,6 +1,10 @@
 package backend
 
-import bolt "go.etcd.io/bbolt"
+import (
+	"errors"
+
+	bolt "go.etcd.io/bbolt"
+)
 
 // RecordSum is the sum of the checksums of all records in bucket Key. Package mvcc computes it, and the backend stores
 // it with each commit. The zero value means that there is none.
@@ -11,22 +15,45 @@ import bolt "go.etcd.io/bbolt"
 type RecordSum struct {
 	Value uint32
 	Valid bool
+
+	tables tableSum // which the commit adds
 }
 
-// recordSumAt decodes a sequence number as of the transaction txID.
-func recordSumAt(sequence, txID uint64) RecordSum {
-	if sequence == 0 || uint32(sequence>>32) != uint32(txID) {
-		return RecordSum{}
+// Totals returns the stored sum, and that of the data in r, whose records add up to records. Both include the users,
+// roles and leases if their sum is stored too. It panics on a damaged file, as r does.
+func (s RecordSum) Totals(r Reader, records uint32) (stored, found uint32) {
+	if !s.tables.valid {
+		return s.Value, records
 	}
-	return RecordSum{Value: uint32(sequence), Valid: true}
+	return s.Value + s.tables.value, records + sumTables(r)
 }
 
-// writeRecordSum sets the sum of a write transaction. An unfinished copy may lack the bucket.
+// sumAt decodes a sequence number as of the transaction txID.
+func sumAt(sequence, txID uint64) (value uint32, valid bool) {
+	if sequence == 0 || uint32(sequence>>32) != uint32(txID) {
+		return 0, false
+	}
+	return uint32(sequence), true
+}
+
+// recordSumAt decodes the sequence numbers of buckets cluster and auth as of the transaction txID.
+func recordSumAt(cluster, auth, txID uint64) (s RecordSum) {
+	s.Value, s.Valid = sumAt(cluster, txID)
+	s.tables.value, s.tables.valid = sumAt(auth, txID)
+	return s
+}
+
+// writeRecordSum sets the sums of a write transaction.
 func writeRecordSum(tx *bolt.Tx, sum RecordSum) error {
-	b := tx.Bucket([]byte(Cluster.String()))
+	return errors.Join(writeSum(tx, Cluster, sum.Value, sum.Valid), writeSum(tx, Auth, sum.tables.value, sum.tables.valid))
+}
+
+// writeSum sets the sequence number of a bucket. An unfinished copy may lack that.
+func writeSum(tx *bolt.Tx, bucket Bucket, value uint32, valid bool) error {
+	b := tx.Bucket([]byte(bucket.String()))
 	var sequence uint64
-	if sum.Valid {
-		sequence = uint64(tx.ID())<<32 | uint64(sum.Value)
+	if valid {
+		sequence = uint64(tx.ID())<<32 | uint64(value)
 	}
 	if b == nil || b.Sequence() == sequence {
 		return nil
@@ -34,13 +61,13 @@ func writeRecordSum(tx *bolt.Tx, sum RecordSum) error {
 	return b.SetSequence(sequence)
 }
 
-// keepRecordSum carries the previous transaction's sum over to tx, which must not change any record.
+// keepRecordSum carries the previous transaction's sums over to tx, which must not change any data.
 func keepRecordSum(tx *bolt.Tx) error {
-	b := tx.Bucket([]byte(Cluster.String()))
-	if b == nil {
+	cluster, auth := tx.Bucket([]byte(Cluster.String())), tx.Bucket([]byte(Auth.String()))
+	if cluster == nil || auth == nil {
 		return nil
 	}
-	return writeRecordSum(tx, recordSumAt(b.Sequence(), uint64(tx.ID()-1)))
+	return writeRecordSum(tx, recordSumAt(cluster.Sequence(), auth.Sequence(), uint64(tx.ID()-1)))
 }
 
 // StoredRecordSum returns the sum that was committed with the records of r. There is none if r shows uncommitted
@@ -52,11 +79,11 @@ func StoredRecordSum(r Reader) RecordSum {
 			return r.base.wait().recordSum()
 		}
 	case *treeReader:
-		return recordSumAt(r.bucket(Cluster).Sequence(), r.tree.TxID())
+		return recordSumAt(r.bucket(Cluster).Sequence(), r.bucket(Auth).Sequence(), r.tree.TxID())
 	}
 	return RecordSum{}
 }
 
 func (t *txn) recordSum() RecordSum {
-	return recordSumAt(t.buckets[Cluster].pages.Sequence(), t.tree.TxID())
+	return recordSumAt(t.buckets[Cluster].pages.Sequence(), t.buckets[Auth].pages.Sequence(), t.tree.TxID())
 }

@@ -21,23 +21,24 @@ func (s *Store) RecordSum() backend.RecordSum {
 	return backend.RecordSum{Value: s.sum, Valid: true}
 }
 
-// compareSum tells the observer whether the loaded records have the sum that r has stored.
+// compareSum tells the observer whether the loaded records and the tables of r have the sums that r has stored.
 func (s *Store) compareSum(r backend.Reader) {
 	auditor, ok := s.observer.(changed.Auditor)
 	if stored := backend.StoredRecordSum(r); ok && stored.Valid {
-		auditor.Summed(stored.Value, s.sum)
+		auditor.Summed(stored.Totals(r, s.sum))
 	}
 }
 
-// VerifyWithSum is Verify for a file without a running member. It also reports whether the records differ from the
-// stored sum.
+// VerifyWithSum is Verify for a file without a running member. It also reports whether the records or the tables
+// differ from their stored sums.
 func VerifyWithSum(ctx context.Context, r backend.Reader) (differs bool, err error) {
 	var sum uint32
 	if err := verify(ctx, r, func(rec *storedRecord) { sum += sumOf(rec.key, rec.value) }); err != nil {
 		return false, err
 	}
 	stored := backend.StoredRecordSum(r)
-	return stored.Valid && stored.Value != sum, nil
+	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
+	return stored.Valid && stored.Value != sum || backend.TablesDiffer(r), nil
 }
 
 // MatchesSum reports whether r has a stored sum, and records that add up to it. They are then the records that a Store
