@@ -8,7 +8,7 @@ import (
 
 // buildAdmission builds the chain behind Member.Propose. A write passes these steps, which are built last to first:
 //
-//  1. Member.Propose refuses a compaction on a fenced member.
+//  1. Member.Propose refuses a compaction on a fenced member, and changes of keys and leases in a second cluster.
 //  2. system.Timed measures the request for etcd_server_request_duration_seconds.
 //  3. quota.Guard may wait, or refuse a write that would exceed a prefix quota. It exempts a write without
 //     permission from all rules for prefixes.

@@ -13,7 +13,7 @@ func (c *Config) newSeeker(storage bootstrap.Config, volumes *space.Volumes) *jo
 		Options: *c.Auto, Storage: storage, Interval: c.Heartbeat, BcryptCost: c.BcryptCost,
 		Conditions: c.Conditions, Audit: c.Audit, CheckRoom: volumes.CheckCopy,
 		Role: c.Role(), LearnersMax: c.LearnersMax,
-		Saved: c.places(),
+		Saved: c.places(), Pin: c.Pin,
 	}
 }
 

@@ -57,6 +57,9 @@ func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane
 	if r.Compaction != nil && m.fence.Fenced() {
 		return wire.Result{}, fence.ErrFenced
 	}
+	if err := m.Superseded(); err != nil && changesKeys(r) {
+		return wire.Result{}, err
+	}
 	result, err := m.timed.Propose(ctx, r, lane)
 	if result.Physical != nil {
 		m.pacing.Expect(ctx, pacer.Compaction, result.Physical)

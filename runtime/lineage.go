@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"sluice/runtime/start/lineage"
+	"sluice/stages/wire"
 )
 
 func (n *network) openLineage() (*lineage.Keeper, error) {
@@ -29,6 +30,19 @@ func (n *network) announce(ctx context.Context) error {
 		return nil
 	}
 	return n.lineage.Announce(ctx)
+}
+
+// Superseded returns lineage.ErrSuperseded while this member refuses writes, because its cluster is a second one.
+func (m *Member) Superseded() error {
+	if m.net.lineage == nil {
+		return nil
+	}
+	return m.net.lineage.Superseded()
+}
+
+// changesKeys reports whether r is one of the requests that a CORRUPT alarm would refuse.
+func changesKeys(r *wire.Request) bool {
+	return r.Other == nil || r.Other.GetLeaseGrant() != nil || r.Other.GetLeaseRevoke() != nil
 }
 
 // Rival reports whether a peer's lineage shows that it belongs to another cluster with the same ID.

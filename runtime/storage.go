@@ -41,8 +41,11 @@ func (c *Config) storageConfig(volumes *space.Volumes) bootstrap.Config {
 
 // savedStateCheck returns bootstrap's CheckNothingSaved, or nil if the member need not look.
 func (c *Config) savedStateCheck() func(context.Context) error {
-	if !c.NewCluster || c.StartEmpty || !c.places().Any() {
+	if !c.NewCluster || !c.places().Any() {
 		return nil
+	}
+	if c.StartEmpty {
+		return func(ctx context.Context) error { return join.CheckNotForgotten(ctx, c.places(), c.Pin) }
 	}
 	return func(ctx context.Context) error { return join.CheckNothingSaved(ctx, c.Name, c.places()) }
 }

@@ -209,6 +209,10 @@ func workerLoops() []loop {
 			},
 		},
 		{
+			name: "restore-marker", finding: condition.Unrestorable,
+			run: func(m *Member) runFunc { return m.workers.RestoreMarker() },
+		},
+		{
 			name: "lease-suspender", finding: stops,
 			run: func(m *Member) runFunc { return m.suspender.Run },
 			sends: []Edge{

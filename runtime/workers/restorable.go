@@ -13,7 +13,7 @@ import (
 // RestoreCheck builds the worker that reports whether the cluster would return from a total loss. Without
 // --initial-restore, clusters may share an archive, so the member only compares its settings with its peers'.
 func (w *Set) RestoreCheck() func(context.Context) error {
-	places := restorable.Places{Archive: w.cfg.Archive.Location, BackupDir: w.cfg.BackupDir}
+	places := w.places()
 	founding := join.Founding(w.cfg.Auto, places)
 	w.Board.Update(func(s *announce.Status) { s.Founding = &founding })
 	w.env.Conditions.Probe("founding", func() []condition.Condition {
@@ -37,6 +37,18 @@ func (w *Set) RestoreCheck() func(context.Context) error {
 		check.Archive = &replay.Monitor{Location: places.Archive}
 	}
 	return check.Run
+}
+
+// RestoreMarker builds the worker that records beside the saved states that --initial-restore has been used.
+func (w *Set) RestoreMarker() func(context.Context) error {
+	if w.cfg.Pin == "" {
+		return off
+	}
+	return func(ctx context.Context) error { return w.places().KeepMarked(ctx, w.env, w.stages.Ready, w.cfg.Pin) }
+}
+
+func (w *Set) places() restorable.Places {
+	return restorable.Places{Archive: w.cfg.Archive.Location, BackupDir: w.cfg.BackupDir}
 }
 
 func (w *Set) announcedMembers() (all []restorable.Member) {

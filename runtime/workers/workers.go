@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/runtime/start/join"
+	"sluice/runtime/start/restorable"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/archive"
 	"sluice/runtime/workers/autodefrag"
@@ -44,6 +45,7 @@ type Options struct {
 	BackupKeep     int // number of this member's backups to keep; 0 keeps all
 
 	Archive archive.Options
+	Pin     restorable.Pin // of an --initial-restore that the backups and the archive will outdate
 
 	ScrubInterval time.Duration // pause between scrub passes
 	AutoRepair    bool

@@ -11,6 +11,7 @@ import (
 
 	"sluice/internal/changed"
 	"sluice/runtime/reconfig"
+	"sluice/runtime/start/lineage"
 	"sluice/runtime/workers/space"
 	"sluice/server/internal/serving"
 	"sluice/stages/apply"
@@ -63,6 +64,7 @@ func errorTable() []errorRow {
 		{apply.ErrNoSpace, rpctypes.ErrGRPCNoSpace},
 		{space.ErrOutOfSpace, serving.OutOfSpace.Refusal(serving.Write)},
 		{apply.ErrCorrupt, rpctypes.ErrGRPCCorrupt},
+		{lineage.ErrSuperseded, status.Error(codes.FailedPrecondition, lineage.ErrSuperseded.Error())},
 		{backend.ErrDamaged, errDamaged},
 
 		{mvcc.ErrCompacted, rpctypes.ErrGRPCCompacted},

@@ -43,7 +43,19 @@ func awaitRivalReport(t *testing.T, d *process.Daemon, want bool) {
 	})
 }
 
-func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
+func wantRefusedWrites(t *testing.T, members ...*process.Daemon) {
+	t.Helper()
+	for _, d := range members {
+		client := connect(t, "", d)
+		for _, err := range []error{errOf(client.Put(bounded(t), "k-late", "")), errOf(client.Grant(bounded(t), 60))} {
+			if err == nil || !strings.Contains(err.Error(), "remove that member to keep this cluster") {
+				t.Fatalf("a write through %s ended with %v", d.Name, err)
+			}
+		}
+	}
+}
+
+func TestSecondClusterRefusesWritesUntilTheSurvivorIsRemoved(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
@@ -59,16 +71,23 @@ func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
 
 	wantFailedStart(t, survivor, survivor.Dir+" holds one of them, at revision 3", "m1 at revision 2", "m2 at revision 2")
 	awaitRivalReport(t, emptied[0], true)
+	wantRefusedWrites(t, emptied...)
 	for _, d := range emptied {
 		check(t, d.Stop())
 	}
 	startTogether(t, emptied...)
 	awaitRivalReport(t, emptied[0], true)
+	wantRefusedWrites(t, emptied...)
+	wantKeyNames(t, "k-new", emptied...)
+	check(t, downloadSnapshot(bounded(t), connect(t, "", emptied[0])))
 
 	// The second cluster's verdict on the ID must not tell the operator to delete the first cluster's data.
 	check(t, c.Remove(bounded(t), survivor))
 	awaitRivalReport(t, emptied[0], false)
 	wantFailedStart(t, survivor, "two clusters have the same ID")
+	for _, d := range emptied {
+		awaitWrite(t, d)
+	}
 	if strings.Contains(survivor.Log(), "must be removed") {
 		t.Errorf("the survivor was told to remove its data:\n%s", survivor.Log())
 	}

@@ -24,7 +24,7 @@ const foundedEmpty = "founded an empty cluster, because no member had data."
 
 // prepare stages the first state, apart from its membership. s.first stays nil if the member has to wait.
 func (s *Seeker) prepare(ctx context.Context, peers []applicant) error {
-	if time.Now().Before(s.retryAt) {
+	if time.Now().Before(s.retryAt) || s.heldAt != nil && s.awaitsConsent(ctx, *s.heldAt, peers) {
 		return nil
 	}
 	first, err := restore.NewFirst(s.Storage.StagingDir())
@@ -45,18 +45,25 @@ func (s *Seeker) prepare(ctx context.Context, peers []applicant) error {
 		return cmp.Or(ctx.Err(), fmt.Errorf("--initial-restore: %s", err.Error()))
 	}
 	if began := time.Now(); !s.Latest {
+		if s.awaitsConsent(ctx, first.Restored, peers) {
+			return nil
+		}
 		if !s.foundsEmptyUnasked() { // otherwise there is no saved state
 			s.notePassedOver(ctx, first, source, peers)
 		}
 	} else if err := s.loadLatest(ctx, first, source, peers); err != nil {
-		s.retryAt = time.Now().Add(time.Second + 2*time.Since(began)) // an attempt may download the whole archive
-		next := waits("to restore the latest state: %v", err)
-		s.core.self.Progress = "That member waits " + next.reason
-		s.wait(next)
+		s.retry(2*time.Since(began), waits("to restore the latest state: %v", err)) // it may download the whole archive
 		return nil
 	}
 	s.first = first
 	return nil
+}
+
+// retry shows why the first state is not prepared, and delays the next attempt by a second more than pause.
+func (s *Seeker) retry(pause time.Duration, next step) {
+	s.retryAt = time.Now().Add(time.Second + pause)
+	s.core.self.Progress = "That member waits " + next.reason
+	s.wait(next)
 }
 
 func (s *Seeker) rootHash() (string, error) {

@@ -77,11 +77,13 @@ type Seeker struct {
 	Role        announce.Role
 	LearnersMax int
 	Saved       restorable.Places
+	Pin         restorable.Pin
 
 	core    core
 	first   *restore.First          // nil until the first state is prepared
 	origin  string                  // of the first state, for the notice
-	retryAt time.Time               // of a restore of the latest state that has failed
+	retryAt time.Time               // of an attempt to prepare the first state that has failed
+	heldAt  *int64                  // the source's revision while awaitsConsent holds, so that it is not loaded again
 	backups atomic.Pointer[backups] // written by watchBackups, read by Seek
 	archive archiveWatch
 	founder atomic.Pointer[applicant] // the latest record that continues a cluster; written by the peers' requests

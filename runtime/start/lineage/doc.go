@@ -14,6 +14,10 @@
 //   - Its own ID has served from another directory, and that cluster still has a quorum. It is the second cluster.
 //   - So many voters serve another cluster that the rest are no quorum. It is a survivor, and changes nothing.
 //
+// A member of the second cluster refuses writes once it has met a survivor that it lists, until that is removed or
+// returns with the second cluster's data. It knows its side because the survivor remembers it with another directory,
+// and not the reverse. A stray member of a second cluster therefore never stops the first.
+//
 // A directory that already has data but no readable record, as after an upgrade from etcd, has no ID. It may be the
 // directory that its peers remember, so it is never refused for its own sake. etcd and older releases send no records,
 // and are not checked.

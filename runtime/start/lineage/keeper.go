@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -53,6 +54,8 @@ type Keeper struct {
 	// identified says that the directory has an ID. No peer can refuse one that has none.
 	identified bool
 
+	superseded atomic.Bool // written under mu, read by every write
+
 	storing sync.Mutex // guards stored, and is held while the file is written
 	stored  file
 
@@ -85,6 +88,7 @@ func Open(env worker.Env, cfg Config) (*Keeper, error) {
 	}
 	maps.Copy(k.own.Served, f.Served)
 	maps.Copy(k.rivals, f.Rivals)
+	k.refresh()
 	k.changed.Notify()
 	return k, nil
 }
@@ -97,6 +101,7 @@ func (k *Keeper) refresh() *members.Table {
 	table := k.cfg.Members()
 	k.own.learn(nil, table.Removed)
 	maps.DeleteFunc(k.rivals, func(id uint64, r rival) bool { return r.over(id, table) })
+	k.publish(table)
 	return table
 }
 
@@ -147,6 +152,7 @@ func (k *Keeper) Admit(id uint64, description string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	table, records, rivals := k.refresh(), len(k.own.Served), len(k.rivals)
+	defer k.publish(table)
 	switch {
 	case k.verdict != nil: // a survivor must not follow an etcd member of the second cluster while it stops
 		return false
@@ -170,6 +176,7 @@ func (k *Keeper) Admit(id uint64, description string) bool {
 func (k *Keeper) refuse(peer claim, table *members.Table) {
 	before, known := k.rivals[peer.Member]
 	now := rival{Revision: peer.Revision, Served: peer.hasServed(), met: time.Now()}
+	now.First = now.Served && peer.disowns(k.own) && !k.own.disowns(peer)
 	if known || len(k.rivals) < recordsMax {
 		k.rivals[peer.Member] = now
 	}
@@ -180,7 +187,7 @@ func (k *Keeper) refuse(peer claim, table *members.Table) {
 	}
 	k.verdict = k.judge(peer, table)
 	k.challenged = k.challenged || now.Served && k.own.disowns(peer) && k.cfg.HasLeader() && !k.hasQuorum()
-	if k.verdict != nil || k.challenged || !known || before.Served != now.Served {
+	if k.verdict != nil || k.challenged || !known || before.Served != now.Served || before.First != now.First {
 		k.changed.Notify()
 	}
 }
@@ -215,7 +222,7 @@ func (k *Keeper) current() (file, error) {
 	f.Served, f.Rivals = maps.Clone(k.own.Served), map[uint64]rival{}
 	for id, r := range k.rivals {
 		if _, listed := table.Get(id); listed {
-			f.Rivals[id] = rival{Revision: r.Revision, Served: r.Served}
+			f.Rivals[id] = rival{Revision: r.Revision, Served: r.Served, First: r.First}
 		}
 	}
 	return f, k.verdict

@@ -2,6 +2,7 @@ package lineage
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -69,6 +70,43 @@ func TestSoleMemberListensForItsFormerClusterUntilItsNewDirectoryHasServed(t *te
 					t.Errorf("it waited %v before it served, want %v", waited, c.want)
 				}
 			})
+		})
+	}
+}
+
+func TestOnlyAListedSurvivorOfTheFirstClusterStopsWrites(t *testing.T) {
+	type records = map[uint64]directoryID
+	for name, c := range map[string]struct {
+		own   records // apart from that of member 1 itself
+		peer  claim
+		stops bool
+	}{
+		"a survivor":                {records{2: 20}, claim{Member: 3, Served: records{1: 11, 2: 21, 3: 31}}, true},
+		"an unlisted survivor":      {records{2: 20}, claim{Member: 4, Served: records{1: 11, 4: 31}}, false},
+		"a stray second cluster":    {records{2: 20, 3: 30}, claim{Member: 3, Served: records{3: 31}}, false},
+		"from before a restore":     {records{2: 20, 3: 30}, claim{Member: 3, Served: records{1: 11, 3: 31}}, false},
+		"one that has never served": {records{2: 20}, claim{Member: 3, Served: records{1: 11}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := buckets.New()
+			set, err := members.Load(db, db, 1, 1)
+			for id := uint64(1); id <= 3 && err == nil; id++ {
+				err = set.Apply(members.Add(members.Member{ID: id, PeerURLs: []string{fmt.Sprintf("http://m%d.test:1", id)}}))
+			}
+			place := Place{SnapDir: t.TempDir(), MemberID: 1, ClusterID: 2}
+			stored := place.file(10)
+			stored.Served = c.own
+			stored.Served[1] = 10
+			if err := errors.Join(err, place.write(stored)); err != nil {
+				t.Fatal(err)
+			}
+			k, err := Open(worker.Env{ID: 1, Log: zap.NewNop()}, Config{
+				Place: place, Members: set.Table, Revision: func() int64 { return 1 }, HasLeader: func() bool { return true },
+			})
+			c.peer.Directory = 31
+			if err != nil || k.Admit(c.peer.Member, c.peer.encode()) || (k.Superseded() != nil) != c.stops {
+				t.Errorf("got %v and %v, want a refusal of the peer, and of writes: %t", err, k.Superseded(), c.stops)
+			}
 		})
 	}
 }

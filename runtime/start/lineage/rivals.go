@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,10 +19,17 @@ const (
 	strangerReported = time.Hour
 )
 
+// ErrSuperseded refuses a write to a second cluster.
+var ErrSuperseded = errors.New("etcdserver: writes are refused, because a member has the data of an earlier cluster " +
+	"with the same ID. Go back to that data, or remove that member to keep this cluster: see " +
+	condition.Runbooks + runbook)
+
 // rival is a peer that this member refuses.
 type rival struct {
 	Revision int64 `json:"revision"`
 	Served   bool  `json:"served,omitempty"` // otherwise it has only lost its data
+	// First says that it has the data of the first cluster, and that this member has bootstrapped the second.
+	First bool `json:"first,omitempty"`
 
 	met time.Time // of the last refusal; zero if that was before this start
 }
@@ -30,6 +38,25 @@ type rival struct {
 func (r rival) over(id uint64, table *members.Table) bool {
 	_, listed := table.Get(id)
 	return table.Removed(id) || !listed && time.Since(r.met) > strangerReported
+}
+
+// Superseded returns ErrSuperseded while a member of this cluster is known to have the data of an earlier one. A peer
+// that the cluster does not list is only reported, because the operator could not remove it. It costs one atomic load.
+func (k *Keeper) Superseded() error {
+	if k.superseded.Load() {
+		return ErrSuperseded
+	}
+	return nil
+}
+
+// publish brings superseded in line with the rivals. The caller holds mu.
+func (k *Keeper) publish(table *members.Table) {
+	superseded := false
+	for id, r := range k.rivals {
+		_, listed := table.Get(id)
+		superseded = superseded || listed && r.First
+	}
+	k.superseded.Store(superseded)
 }
 
 // judge returns an error if this member must stop after refusing peer. The caller holds mu.
@@ -68,9 +95,13 @@ func (k *Keeper) findings() (list []condition.Condition) {
 		finding := condition.OtherCluster.Warn("%s is refused, because it has lost the data with which it was a member.",
 			name(id, table)).See("replace-a-member")
 		if r := k.rivals[id]; r.Served {
+			effect := ""
+			if _, listed := table.Get(id); listed && r.First {
+				effect = " Writes are refused until you go back to its data, or remove it."
+			}
 			finding = condition.OtherCluster.Bad("%s has the data of another cluster with the same ID, at revision %d. "+
-				"This cluster lacks those writes, and that member may have their last copy.",
-				name(id, table), r.Revision).See(runbook)
+				"This cluster lacks those writes, and that member may have their last copy.%s",
+				name(id, table), r.Revision, effect).See(runbook)
 		}
 		list = append(list, finding)
 	}

@@ -25,7 +25,7 @@ func (d *Daemon) reportConditions() {
 	}
 	if pinned := joining.Pinned(d.cfg); pinned && joining.StartsEmpty(d.cfg) {
 		set.Report("pinned", condition.Unrestorable.Warn("A total loss would not bring this cluster back: {member} still "+
-			"has --initial-restore=none, so it would found an empty one. Restart it without that setting, or with "+
+			"has --initial-restore=none, so it would not restore it. Restart it without that setting, or with "+
 			"--initial-cluster-state=auto --initial-restore=latest."))
 	} else if pinned {
 		set.Report("pinned", condition.Unrestorable.Warn("A total loss would not bring this cluster back: {member} still "+

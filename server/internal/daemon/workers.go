@@ -6,6 +6,7 @@ import (
 	"sluice/runtime/workers"
 	"sluice/runtime/workers/archive"
 	"sluice/server/config"
+	"sluice/server/internal/daemon/joining"
 )
 
 func workerOptions(c *config.Config) workers.Options {
@@ -16,7 +17,7 @@ func workerOptions(c *config.Config) workers.Options {
 		BackupKeep:    int(c.Number("backup-keep")),
 		ScrubInterval: time.Duration(c.Number("scrub-interval")),
 		AutoRepair:    c.Bool("auto-repair"), AutoDefrag: c.Bool("auto-defrag"),
-		Archive: archiveOptions(c),
+		Archive: archiveOptions(c), Pin: joining.Pin(c),
 
 		CompactNearQuota: c.AutoCompactionMode == config.ModeQuota, CompactRetention: max(c.AutoCompactionRetention, 0),
 	}

@@ -13,6 +13,7 @@ import (
 	"sluice/runtime/offline/archive/replay"
 	"sluice/runtime/offline/restore"
 	"sluice/runtime/start/join"
+	"sluice/runtime/start/restorable"
 	restorecmd "sluice/server/cli/restore"
 	"sluice/server/config"
 	"sluice/server/internal/redact"
@@ -109,6 +110,14 @@ func Pinned(c *config.Config) bool {
 	s, err := source(c)
 	ownArchive := s.Archive.URL != "" && strings.TrimRight(from, "/") == strings.TrimRight(c.Text("archive-url"), "/")
 	return err != nil || !ownArchive || s.Archive.History != "" || s.Target != replay.Target{}
+}
+
+// Pin identifies the setting while it is Pinned, and is empty otherwise.
+func Pin(c *config.Config) restorable.Pin {
+	if !Pinned(c) {
+		return ""
+	}
+	return restorable.PinOf(redact.Text(c.Text(sourceSetting)), c.Text(flagsSetting))
 }
 
 // founds reports whether this member is certain to be the one that founds its cluster.
