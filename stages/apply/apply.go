@@ -56,7 +56,8 @@ type Stage struct {
 	members     *members.Table   // as published last, for the meters
 
 	// Published.
-	fingerprints atomic.Pointer[[]Fingerprint] // the latest, oldest first; Run replaces the slice
+	installsBegun atomic.Int64                  // generation, but raised before the file is replaced; Run writes
+	fingerprints  atomic.Pointer[[]Fingerprint] // the latest, oldest first; Run replaces the slice
 
 	views   published
 	slowest atomic.Int64 // nanoseconds that an entry may take unlogged: SetWarningDuration writes, Run reads

@@ -26,6 +26,7 @@ func (s *Stage) install(ctx context.Context, m Install) error {
 	s.log.Info("applying snapshot", zap.Uint64("current-applied-index", s.core.index),
 		zap.Uint64("incoming-leader-snapshot-index", index),
 		zap.Uint64("incoming-leader-snapshot-term", m.Snapshot.GetMetadata().GetTerm()))
+	s.installsBegun.Add(1)
 	err := s.fresh(func() error { return s.cfg.Backend.Install(ctx, s.cfg.SnapshotFile(index), index) })
 	if err != nil {
 		return fmt.Errorf("install snapshot %d: %w", index, err)

@@ -38,6 +38,9 @@ func (s *Stage) verifyImage(ctx context.Context, r backend.Reader, revision int6
 	}
 	with := mvcc.Comparison{Last: revision, BytesPerView: bytesPerView, Acquire: acquire}
 	difference, err := mvcc.VerifyAndCompare(ctx, r, with)
+	if difference != nil && s.replaced(generation) {
+		return cmp.Or(err, errReplaced)
+	}
 	if difference != nil && !errors.Is(difference, mvcc.ErrEnded) {
 		s.audit(generation, difference)
 	}
@@ -64,11 +67,16 @@ func (s *Stage) verifyImageTables(r backend.Reader, generation int) (err error) 
 	return changed.ErrSum
 }
 
+var errReplaced = errors.New("a snapshot from the leader has replaced the database; try again")
+
+// replaced reports whether the file may belong to a later generation. An install replaces it long before the view.
+func (s *Stage) replaced(generation int) bool { return int64(generation) != s.installsBegun.Load() }
+
 // audit reports a difference between the database and the state in memory, or nil once a snapshot has replaced both.
 // Changed values have been reported already. A result is void if a snapshot has replaced that generation of the state.
 func (s *Stage) audit(generation int, difference error) {
 	switch auditor, ok := s.cfg.Store.Changed.(changed.Auditor); {
-	case !ok || generation != s.Installed() || errors.Is(difference, changed.Err):
+	case !ok || s.replaced(generation) || errors.Is(difference, changed.Err):
 	case difference != nil:
 		auditor.Differs(difference)
 	default:
