@@ -55,7 +55,7 @@ func wantRefusedWrites(t *testing.T, members ...*process.Daemon) {
 	}
 }
 
-func TestSecondClusterRefusesWritesUntilTheSurvivorIsRemoved(t *testing.T) {
+func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)

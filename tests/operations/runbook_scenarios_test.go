@@ -30,6 +30,7 @@ var runbookScenarios = map[string]func(*testing.T, *operator){
 	"One voter is dead and another is fenced": shrinkAndGrow,
 	"Lost quorum":                   recoverLostQuorum,
 	"Restore a cluster":             restoreWholeCluster,
+	"Go back to volume snapshots":   goBackToVolumeSnapshots,
 	"A mismatch without a majority": resolveMismatch,
 	"Backups are failing":           backUpByHand,
 	"The archive is behind":         listArchive,

@@ -131,7 +131,7 @@ func TestSoundMemberServesAndOutlastsTwoWithAMismatch(t *testing.T) {
 	wantNoSumMismatch(t, sound)
 }
 
-func TestSoleMemberServesNothingAfterDamageUntilThatIsAccepted(t *testing.T) {
+func TestSoleMemberReportsDamageFromBeforeItsStartAndKeepsItsBackups(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	d := testkit.StartMember(t, "--scrub-interval=100ms", "--backup-dir="+dir, "--backup-interval=200ms",

@@ -19,7 +19,7 @@ const (
 	refused     verdict = "The member cannot start from this directory."
 )
 
-const limits = "Not checked: if etcd or an older release wrote the database last, keys and values have no checksum.\n" +
+const limits = "Not checked: if etcd or an older release wrote the database last, its data may have no checksums.\n" +
 	"Scrubbing finds a change by comparing members. An older copy of the whole directory also looks sound."
 
 const preamble = "Add the member's other flags to the command that starts it, and your credentials to etcdctl.\n" +

@@ -210,3 +210,21 @@ func BenchmarkLoad300k(b *testing.B) {
 		}
 	})
 }
+
+// A restart takes this sum once. It has as many records as BenchmarkLoad300k, and a quarter of them are superseded.
+func BenchmarkHistorySum300k(b *testing.B) {
+	mem := newMemory()
+	s, err := Load(mem, mem, Config{}, newLeases())
+	for i := 0; i < 300_000 && err == nil; i++ {
+		_, err = s.Put(&wire.PutRequest{Key: benchKey(i * 7919 % 225_000)})
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+	view := s.Publish(mem)
+	loop(b, func(int) {
+		if _, err := view.HistorySum(0, view.Revision()); err != nil {
+			b.Fatal(err)
+		}
+	})
+}
