@@ -16,6 +16,7 @@ import (
 	"sluice/runtime/workers/monitor"
 	"sluice/runtime/workers/snapshots"
 	"sluice/runtime/workers/system"
+	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -134,9 +135,19 @@ func (m *Member) buildMonitors() {
 		},
 	})
 	m.comparison = compare.New(m.env, compare.Config{
-		Restarted: m.boot.Existing, Store: m.apply, Network: &m.net, Fence: m.fence, Applied: m.Applied,
+		Wanted: m.comparesHistory, Store: m.apply, Network: &m.net, Fence: m.fence, Applied: m.Applied,
 		Publish: m.publisher.Repeat, Damaged: func() bool { return m.workers.Board.Local().ChangedValues > 0 },
 	})
+}
+
+// wantsComparison reports whether this start compares the member's history with its peers'. A new member has only the
+// present cluster's. Damage in a database that etcd has written is left to etcd's checks if they are on, because a fence
+// would keep them from raising the alarm that their operator expects.
+func (m *Member) wantsComparison() bool {
+	r := m.backend.Acquire()
+	defer r.Release()
+	checked := m.cfg.CorruptCheck > 0 || m.cfg.CompactHashCheck > 0
+	return m.boot.Existing && (!checked || backend.StoredRecordSum(r).Valid)
 }
 
 func (c *Config) diskStallMax() time.Duration {

@@ -60,6 +60,8 @@ type Member struct {
 	started time.Time
 	// foreignTerm is the last term whose lease checkpoints must not be trusted; see historyInterrupted.
 	foreignTerm uint64
+	// comparesHistory is the result of wantsComparison, before apply has written anything.
+	comparesHistory bool
 
 	// The stages, fixed at New, in the order in which they start.
 	backend   *backend.Backend
@@ -167,6 +169,7 @@ func (m meters) all() (list []*metrics.Stage) {
 // Two callers build less, and the closures that they run must allow for the missing parts. A Stepped member has steps
 // 1, 2 and 4, and the network. forceNewCluster has step 1 and apply.
 func (m *Member) build() error {
+	m.comparesHistory = m.wantsComparison()
 	err := m.buildStorage(clientEdges{
 		apply: applyOut{m}, replicate: replicatePropose{m},
 		prevWanted: func() bool { return m.watch.WantsPrev() }, // watch and propose exist before the first entry

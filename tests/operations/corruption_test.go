@@ -82,11 +82,18 @@ func TestInitialCheckRefusesOnlyCorruptMember(t *testing.T) {
 	if err := corrupt.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "found data inconsistency") {
 		t.Fatalf("starting the corrupt member: got %v, want a refusal", err)
 	}
-	corrupt.Extra = nil
+	corrupt.Extra = gates[1:]
 	check(t, corrupt.Start(t.Context()))
 	intact := c.Members[0]
 	check(t, intact.Stop())
 	intact.Extra = gates
 	check(t, intact.Start(t.Context()))
 	testkit.AwaitLog(t, intact, "differs from the majority")
+}
+
+func TestChangedValueWithoutAStoredSumIsFoundAtTheStart(t *testing.T) {
+	t.Parallel()
+	_, corrupt := corruptCluster(t)
+	check(t, corrupt.Spawn())
+	awaitFencedProbe(t, corrupt)
 }

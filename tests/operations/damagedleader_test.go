@@ -2,9 +2,11 @@ package operations
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -64,7 +66,14 @@ func TestOnlyVoterWithDataKeepsServingWhenAnotherJoins(t *testing.T) {
 			// The runbook's way out.
 			d.Kill()
 			joiner.Kill()
-			d.Extra = append(d.Extra, "--force-new-cluster")
+			usual := d.Extra
+			d.Extra = append(slices.Clip(usual), "--force-new-cluster")
+			if name == "key" { // the start cannot tell what has changed, so the data must be accepted
+				check(t, d.Spawn())
+				awaitFencedProbe(t, d)
+				check(t, errors.Join(d.Stop(), os.Remove(filepath.Join(d.Dir, "member/snap/changed-values"))))
+				d.Extra = usual
+			}
 			testkit.Start(t, d)
 			eventually(t, func(ctx context.Context) error { return errOf(client.Put(ctx, "sound0", "again")) })
 		})

@@ -181,8 +181,13 @@ func TestSurvivorThatRemembersALeaderStopsNoSecondCluster(t *testing.T) {
 		startTogether(t, emptied...)
 		check(t, survivor.Signal(syscall.SIGCONT))
 		wantExit(t, survivor, "may be the last copy")
+		wantKeyNames(t, "", emptied...)
+		if !learner { // which the second cluster does not list
+			wantRefusedWrites(t, emptied...)
+			check(t, c.Remove(bounded(t), survivor))
+		}
 		for _, d := range emptied {
-			putRevision(t, connect(t, "", d), "k")
+			awaitWrite(t, d)
 		}
 		c.Kill()
 	}

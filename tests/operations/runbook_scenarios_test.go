@@ -319,9 +319,10 @@ func resolveMismatch(t *testing.T, o *operator) {
 		scrubReplace(t, d, value, d.Name)
 	}
 	c.Kill()
-	for _, d := range damaged {
+	for _, d := range c.Members {
 		voidSum(t, d)
 	}
+	addFlags("--feature-gates=CompactHashCheck=true", c.Members...) // otherwise, their starts would fence them
 	addFlags("--scrub-interval=300ms", c.Members...)
 	check(t, c.Start(t.Context()))
 	makeLeader(t, "", c, damaged[0])

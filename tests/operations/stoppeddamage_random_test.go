@@ -158,7 +158,8 @@ func runSumHistory(t *testing.T, programs []string, restores ...[]string) {
 		t.Fatalf("the doctor ended with %v:\n%s", err, out)
 	}
 	replaceInFile(t, databaseOf(h.d), soundAmount, damagedAmount)
-	testkit.Start(t, h.d)
+	check(t, h.d.Spawn())
+	awaitFencedProbe(t, h.d)
 	if !strings.Contains(testkit.WholeLog(t, h.d), sumMismatch) {
 		t.Error("the damage at the end of the history was not found")
 	}

@@ -42,11 +42,11 @@ type Network interface {
 
 // Config connects a Worker to its member.
 type Config struct {
-	Restarted bool // otherwise, all of its data comes from the present cluster
-	Store     Store
-	Network   Network
-	Fence     *fence.Fence
-	Damaged   func() bool // it knows of changed values
+	Wanted  bool // otherwise, the member compares only if a peer differs
+	Store   Store
+	Network Network
+	Fence   *fence.Fence
+	Damaged func() bool // it knows of changed values
 	// Applied waits until the entry at index is applied.
 	Applied func(ctx context.Context, index uint64) error
 	// Publish proposes the member's attributes again, and waits until they are applied.
@@ -102,7 +102,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	calls, cancel := worker.UntilStop(ctx, w.env)
 	defer cancel()
-	if w.cfg.Restarted {
+	if w.cfg.Wanted {
 		w.current = w.begin()
 		w.round(calls)
 	} else {
