@@ -38,6 +38,12 @@ func (u chartUser) keepOwnPoliciesInForce() {
 		{"podSelector: {}, ingress: [{from: [{podSelector: {}}], ports: [{port: 2380}, {port: 2379}]}]", true},
 	} {
 		u.shell(fmt.Sprintf("kubectl replace --force -f - <<<'%sspec: {%s}'", ownPolicy, c.spec))
+		if c.limits && u.shell(openPorts) != "" { // clients may rely on the open rule
+			u.refused("networkPolicy.openOtherPorts=false", deploy)
+			u.shell(deploy + " --set networkPolicy.openOtherPorts=true")
+			wantText(u.t, "the open ports", u.shell(openPorts), "2379")
+			u.shell(deploy + " --set networkPolicy.openOtherPorts=false")
+		}
 		u.shell(deploy)
 		open := u.shell(openPorts)
 		if (open == "") != c.limits {

@@ -157,6 +157,13 @@ func TestChartClosesThePeerPortIfClientsNeedCredentials(t *testing.T) {
 			t.Errorf("port %d is open to everybody: %t", number, open)
 		}
 	}
+	text = render(t, "--set=tls.clientSecret=client,tls.peerSecret=peer,networkPolicy.openOtherPorts=false",
+		"-s", "templates/networkpolicy.yaml")
+	policy.Spec.Ingress = nil
+	testkit.Check(t, yaml.Unmarshal([]byte(text), &policy))
+	if rules := policy.Spec.Ingress; len(rules) != 1 || rules[0].From == nil || rules[0].Ports != nil {
+		t.Errorf("want only the members' rule, got:\n%s", text)
+	}
 	for values, want := range map[string]bool{
 		"tls.clientSecret=client":                               true,
 		"networkPolicy.protectPeers=true":                       true,

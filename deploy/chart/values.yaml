@@ -124,10 +124,11 @@ podMonitor: {enabled: false, labels: {}}
 prometheusRule: {enabled: false, labels: {}}
 
 networkPolicy:
-  # Admits only the members to the peer port, and leaves the other ports as they are. null means true if clients need a
-  # password or a certificate. Argo CD and `helm template` cannot see a policy of your own, and this one would open the
-  # other ports to everybody: set false in that case.
+  # Admits only the members to the peer port. null means true if clients need a password or a certificate.
   protectPeers: null
+  # That policy admits everybody to the other ports. null means true unless Helm finds another policy for the members,
+  # which Argo CD and `helm template` cannot. Before you set false, admit your clients in a policy of your own.
+  openOtherPorts: null
   # Closes the other ports too, except to this release's pods and to the NetworkPolicy peers in these two lists.
   enabled: false
   clients: []

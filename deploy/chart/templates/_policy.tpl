@@ -3,6 +3,27 @@
 {{ include "sluice.name" . }}{{ if not .Values.networkPolicy.enabled }}-peer-port{{ end }}
 {{- end }}
 
+{{/*
+Nonempty if the default policy admits everybody to the ports other than the peer port. Without that rule, its members'
+rule would shut the clients out. Clients may also rely on it to pass a policy that came later, so only the user ends it.
+*/}}
+{{- define "sluice.opensOtherPorts" }}
+{{- $chosen := .Values.networkPolicy.openOtherPorts }}
+{{- if kindIs "bool" $chosen }}
+  {{- if $chosen }}yes{{ end }}
+{{- else if not (include "sluice.hasOtherPolicy" .) }}yes
+{{- else }}
+  {{- $live := lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace (include "sluice.policyName" .) }}
+  {{- range dig "spec" "ingress" list $live }}
+    {{- if not .from }}
+      {{- fail (print "Another NetworkPolicy now selects the members, but this release's policy still admits every "
+        "client. Admit your clients to port 2379 and Prometheus to port 2381 in a policy of your own, and then set "
+        "networkPolicy.openOtherPorts=false. To go on admitting everybody, set it to true.") }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Nonempty if a policy of the user's limits who reaches the members. The default policy must not undo that. */}}
 {{- define "sluice.hasOtherPolicy" }}
 {{- range (lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace "").items }}

@@ -28,7 +28,7 @@ spec:
     - from: {{ toJson . }}
       ports: [{port: 2381}]
     {{- end }}
-    {{- else if not (include "sluice.hasOtherPolicy" .) }}
+    {{- else if include "sluice.opensOtherPorts" . }}
     # Policies add up, so delete this rule if another policy limits the clients. The ranges are for sidecars.
     - ports: [{port: 2379}, {port: 2381}, {port: 1, endPort: 2378}, {port: 2382, endPort: 65535}, {protocol: UDP}]
     {{- end }}
