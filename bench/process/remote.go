@@ -13,7 +13,7 @@ import (
 // remoteDialsMax bounds the connections on which one scrape looks for its member.
 const remoteDialsMax = 30
 
-var errOtherMember = errors.New("other members respond there, as behind a load balancer: give each member's own endpoint")
+var errOtherMember = errors.New("other members respond there, as behind a load balancer: give their own endpoints")
 
 type remote struct {
 	id     uint64

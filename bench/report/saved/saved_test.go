@@ -55,7 +55,8 @@ func TestLinksToAMissingFileAreNotApartFromIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for other, apart := range map[string]bool{"link": false, "chain": false, "here/new": false, "old": true, "loop": true} {
+	others := map[string]bool{"link": false, "chain": false, "here/new": false, "old": true, "loop": true}
+	for other, apart := range others {
 		if err := CheckApart("new", other); (err == nil) != apart {
 			t.Errorf("%s: got %v", other, err)
 		}
