@@ -7,7 +7,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
+	"sluice/stages/apply/members"
+	"sluice/stages/wire"
 	"sluice/tests/testkit/longtest"
 )
 
@@ -17,6 +21,12 @@ type history struct {
 }
 
 func (m *member) history() history {
+	if _, listed := m.stage.Tables().Members.Get(1); !listed {
+		change, err := proto.Marshal(members.Add(members.Member{ID: 1, PeerURLs: []string{"http://a:1"}}))
+		must(m.t, err)
+		m.index++
+		m.send(Batch{Entries: []*raftpb.Entry{wire.NewEntry(raftpb.EntryConfChange, 1, m.index, change)}})
+	}
 	m.do(&request{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
 		Member_ID: 1, MemberAttributes: &membershippb.Attributes{Name: "m1"},
 	}})
