@@ -21,6 +21,7 @@ import (
 var (
 	_ peerStatus     = (*runtime.Member)(nil)
 	_ peerIdentifier = (*runtime.Member)(nil)
+	_ lockKeyChooser = (*runtime.Member)(nil)
 )
 
 // Member is what the services need of the member they speak for; *runtime.Member is one. Every method may

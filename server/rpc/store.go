@@ -37,6 +37,14 @@ func (s localStore) CheckPut(ctx context.Context, key []byte) error {
 	return table.CheckPut(table.Known(who.User), key)
 }
 
+// lockKeyChooser is an optional extension of Member. Without it, locks have etcd's keys.
+type lockKeyChooser interface{ UniqueLockKeys() bool }
+
+func (s localStore) UniqueLockKeys() bool {
+	m, ok := s.m.(lockKeyChooser)
+	return ok && m.UniqueLockKeys()
+}
+
 func (s localStore) Status(err error) error { return s.status(err) }
 
 func (s localStore) GrantLease(ctx context.Context, ttlSeconds int64) (int64, error) {

@@ -56,6 +56,13 @@ func (t *tally) count(event string) int {
 	return t.counts[event]
 }
 
+func (t *tally) violations() (n int) {
+	for _, event := range violations {
+		n += t.count(event)
+	}
+	return n
+}
+
 func (t *tally) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -66,16 +73,40 @@ func (t *tally) String() string {
 	return b.String()
 }
 
+// habit is what a contender does about a call that takes too long.
+type habit struct {
+	name    string
+	cancels bool // otherwise the call goes on beside its successors
+	repeats bool // a release, until it succeeds; otherwise it sometimes asks for the lock again instead
+}
+
+var (
+	cancelsOnly = habit{name: "clients that cancel", cancels: true}
+	habits      = []habit{
+		{name: "clients that repeat", repeats: true},
+		{name: "clients that cancel and repeat", cancels: true, repeats: true},
+		cancelsOnly,
+	}
+)
+
+// usable returns the routes on which a lock has one holder for clients with this habit.
+func (h habit) usable(routes []route) []route {
+	return slices.DeleteFunc(slices.Clone(routes), func(r route) bool { return r.hidesCancellation && !h.repeats })
+}
+
 // contender takes one lock, or wins one election, over and over with the same lease.
 type contender struct {
-	service queueService
-	name    string
-	lease   int64
-	holders *atomic.Int32 // shared by the contenders for name
-	routes  []route
-	reader  *clientv3.Client
-	rng     *rand.Rand
-	tally   *tally
+	service   queueService
+	habit     habit
+	abandoned *sync.WaitGroup // calls that go on without their caller
+	name      string
+	lease     int64
+	holders   *atomic.Int32 // shared by the contenders for name
+	inFlight  chan struct{} // has an element for each of those
+	routes    []route
+	reader    *clientv3.Client
+	rng       *rand.Rand
+	tally     *tally
 
 	failedAt time.Time // of its last failed call
 	resigned int64     // create revision of the last key that it has resigned
@@ -83,28 +114,56 @@ type contender struct {
 
 func (c *contender) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		var held *electionpb.LeaderKey
-		r, err := c.attempt(ctx, failedAcquire, func(ctx context.Context, r route) (err error) {
-			held, err = c.service.acquire(ctx, r, c.name, c.lease)
-			return err
+		held, r, err := c.attempt(ctx, failedAcquire, func(ctx context.Context, r route) (*electionpb.LeaderKey, error) {
+			return c.service.acquire(ctx, r, c.name, c.lease)
 		})
 		if err == nil {
 			c.tally.add(acquired, "")
-			c.tally.add(acquiredBy(c.service, r), "")
+			c.tally.add(acquiredBy(c.service, c.habit, r), "")
 			c.hold(ctx, held)
 			c.release(ctx, held)
 		}
 	}
 }
 
-func acquiredBy(s queueService, r route) string {
-	return acquired + " by " + s.name + " over " + r.kind
+func acquiredBy(s queueService, h habit, r route) string {
+	return acquired + " by " + s.name + " of " + h.name + " over " + r.kind
 }
 
-// attempt makes a call on a random route. It gives up after a random time, by a deadline or by hanging up.
+// queueCall acquires or releases.
+type queueCall func(context.Context, route) (*electionpb.LeaderKey, error)
+
+// abandonedMax bounds a contender's calls in flight. Without a bound, an overloaded cluster would never recover.
+const abandonedMax = 4
+
+// abandon waits for a call until patience ends, and lets it run until ctx ends.
+func (c *contender) abandon(ctx, patience context.Context, call queueCall, r route) (*electionpb.LeaderKey, error) {
+	select {
+	case c.inFlight <- struct{}{}:
+	case <-patience.Done():
+		return nil, patience.Err()
+	}
+	var held *electionpb.LeaderKey
+	result := make(chan error, 1)
+	c.abandoned.Go(func() {
+		defer func() { <-c.inFlight }()
+		var err error
+		held, err = call(ctx, r)
+		result <- err
+	})
+	select {
+	case err := <-result:
+		return held, err
+	case <-patience.Done():
+		return nil, patience.Err()
+	}
+}
+
+// attempt makes a call on a random route. It gives up after a random time: by a deadline, by hanging up, or by
+// no longer waiting.
 func (c *contender) attempt(
-	ctx context.Context, failure string, call func(context.Context, route) error,
-) (route, error) {
+	ctx context.Context, failure string, call queueCall,
+) (held *electionpb.LeaderKey, r route, err error) {
 	timeout := 200*time.Millisecond + c.upTo(600*time.Millisecond)
 	if c.rng.IntN(8) == 0 {
 		timeout = c.upTo(50 * time.Millisecond)
@@ -117,10 +176,14 @@ func (c *contender) attempt(
 		limited, cancel = context.WithTimeout(limited, timeout)
 		defer cancel()
 	}
-	r := c.routes[c.rng.IntN(len(c.routes))]
-	err := call(limited, r)
+	r = c.routes[c.rng.IntN(len(c.routes))]
+	if c.habit.cancels {
+		held, err = call(limited, r)
+	} else {
+		held, err = c.abandon(ctx, limited, call, r)
+	}
 	if err == nil {
-		return r, nil
+		return held, r, nil
 	}
 	c.failedAt = time.Now()
 	c.tally.add(failure, "")
@@ -132,7 +195,7 @@ func (c *contender) attempt(
 	if limited.Err() == nil { // do not spin on a closed port
 		sleep.For(ctx, c.upTo(5*time.Millisecond))
 	}
-	return r, err
+	return nil, r, err
 }
 
 // hold keeps the lock for a moment. While an abandoned call may still be under way, it also reads its key, which shows
@@ -165,18 +228,17 @@ func (c *contender) hold(ctx context.Context, held *electionpb.LeaderKey) {
 	}
 }
 
-// release usually repeats a failed call. Sometimes it leaves the outcome open, and the contender asks for the lock
-// again.
+// release repeats a failed call. Depending on the habit, it sometimes leaves the outcome open.
 func (c *contender) release(ctx context.Context, held *electionpb.LeaderKey) {
 	for ctx.Err() == nil {
-		_, err := c.attempt(ctx, failedRelease, func(ctx context.Context, r route) error {
-			return c.service.release(ctx, r, held)
+		_, _, err := c.attempt(ctx, failedRelease, func(ctx context.Context, r route) (*electionpb.LeaderKey, error) {
+			return nil, c.service.release(ctx, r, held)
 		})
 		if err == nil {
 			c.resigned = held.Rev
 			return
 		}
-		if c.rng.IntN(4) == 0 {
+		if !c.habit.repeats && c.rng.IntN(4) == 0 {
 			return
 		}
 	}
@@ -187,5 +249,5 @@ func (c *contender) upTo(most time.Duration) time.Duration {
 }
 
 func (c *contender) String() string {
-	return fmt.Sprintf("%s of %s/%x", c.service.name, c.name, c.lease)
+	return fmt.Sprintf("%s of %s/%x, one of the %s", c.service.name, c.name, c.lease, c.habit.name)
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,17 +22,24 @@ import (
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 )
 
 // route is one way to reach the Lock and Election services.
 type route struct {
-	kind string // gRPC, JSON or proxy
-	call func(ctx context.Context, method string, request, response proto.Message) error
+	kind string // gRPC, JSON, proxy, Unix socket or gateway
+	// hidesCancellation is set if a request can be acted on although its cancellation is already on the member's machine.
+	hidesCancellation bool
+	call              func(ctx context.Context, method string, request, response proto.Message) error
 }
 
 // grpcRoute calls a member or a proxy, and reconnects promptly.
 func grpcRoute(t *testing.T, kind string, d *process.Daemon) route {
-	conn, err := grpc.NewClient(strings.TrimPrefix(d.Client, "http://"),
+	return targetRoute(t, kind, strings.TrimPrefix(d.Client, "http://"))
+}
+
+func targetRoute(t *testing.T, kind, target string) route {
+	conn, err := grpc.NewClient(target,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second},
@@ -38,9 +47,34 @@ func grpcRoute(t *testing.T, kind string, d *process.Daemon) route {
 		}))
 	testkit.Check(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	return route{kind, func(ctx context.Context, method string, request, response proto.Message) error {
+	return route{kind: kind, call: func(ctx context.Context, method string, request, response proto.Message) error {
 		return conn.Invoke(ctx, method, request, response)
 	}}
+}
+
+// unixRoute makes a member listen on a Unix socket too. Call it before the member starts.
+func unixRoute(t *testing.T, d *process.Daemon) route {
+	socket := "unix://" + filepath.Join(testkit.ShortDir(t), "client")
+	d.Extra = append(slices.Clip(d.Extra), "--listen-client-urls="+d.Client+","+socket)
+	r := targetRoute(t, "Unix socket", socket)
+	r.hidesCancellation = true
+	return r
+}
+
+// startGateway starts sluice gateway, and returns a route for each member's share of its connections.
+func startGateway(t *testing.T, c *process.Cluster) (gateway *process.Daemon, routes []route) {
+	address := need.Address(t)
+	gateway = process.Command(c.Members[0].Program, []string{
+		"gateway", "start", "--listen-addr=" + address, "--endpoints=" + strings.Join(c.Endpoints(), ","),
+		"--retry-delay=1s",
+	}, "http://"+address)
+	testkit.Start(t, gateway)
+	for range c.Members {
+		r := targetRoute(t, "gateway", address)
+		r.hidesCancellation = true
+		routes = append(routes, r)
+	}
+	return gateway, routes
 }
 
 var jsonPaths = map[string]string{
@@ -54,7 +88,7 @@ var jsonPaths = map[string]string{
 func jsonRoute(t *testing.T, d *process.Daemon) route {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
 	t.Cleanup(client.CloseIdleConnections)
-	return route{"JSON", func(ctx context.Context, method string, request, response proto.Message) error {
+	return route{kind: "JSON", call: func(ctx context.Context, method string, request, response proto.Message) error {
 		body, err := protojson.Marshal(request)
 		if err != nil {
 			return err

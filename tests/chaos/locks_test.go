@@ -20,19 +20,23 @@ import (
 	"sluice/tests/testkit/wait"
 )
 
-var acquisitionsFlag = flag.Int("acquisitions", 1000, "the least number of acquisitions in TestLockHasOneHolder")
+var (
+	acquisitionsFlag = flag.Int("acquisitions", 1000, "the least number of acquisitions in TestLockHasOneHolder")
+	contendedLocks   = flag.Int("locks", 24, "the number of locks and elections that contenders compete for")
+)
 
 const (
-	contendedLocks    = 64
 	contendersPerLock = 3
 	// longRunFaults is about how many faults a long run has. Most acquisitions happen between them.
 	longRunFaults = 60
+	// acquisitionsMin is how many acquisitions follow each fault.
+	acquisitionsMin = 64
 	// lastingTTL, in seconds, outlasts every run without a renewal.
 	lastingTTL = 7 * 24 * 3600
 )
 
-// lockFaults are the faults for a cluster with a proxy in front.
-func lockFaults(proxy *process.Daemon) []fault {
+// lockFaults are the faults for a cluster with a proxy and a gateway in front.
+func lockFaults(proxy, gateway *process.Daemon) []fault {
 	return []fault{
 		{"kill -9 of a member", func(d *disturber) { d.restart(d.any()) }},
 		{"orderly restart of a member", func(d *disturber) { d.orderly(d.any()) }},
@@ -49,6 +53,7 @@ func lockFaults(proxy *process.Daemon) []fault {
 			d.sleep(4 * time.Second)
 			d.c.Links.Heal()
 		}},
+		{"a frozen gateway", func(d *disturber) { d.freeze(gateway) }},
 		{"a frozen proxy", func(d *disturber) { d.freeze(proxy) }},
 		{"kill -9 of the proxy", func(d *disturber) {
 			proxy.Kill()
@@ -63,23 +68,24 @@ func lockFaults(proxy *process.Daemon) []fault {
 
 // contend starts the contenders. They end with ctx, and done waits for that.
 func contend(
-	ctx context.Context, t *testing.T, c *process.Cluster, routes []route, seed uint64,
+	ctx context.Context, t *testing.T, c *process.Cluster, routes []route, habits []habit, seed uint64,
 ) (_ *tally, done func()) {
 	counts, client := newTally(), testkit.Connect(t, c)
 	var contenders []*contender
-	for i := range contendedLocks {
-		holders := new(atomic.Int32)
+	var running sync.WaitGroup
+	for i := range *contendedLocks {
+		holders, habit := new(atomic.Int32), habits[i/len(queueServices)%len(habits)]
 		for range contendersPerLock {
 			lease, err := client.Grant(wait.Context(t), lastingTTL)
 			testkit.Check(t, err)
 			contenders = append(contenders, &contender{
 				service: queueServices[i%len(queueServices)], name: fmt.Sprint("lock-", i), lease: int64(lease.ID),
-				holders: holders, routes: routes, reader: client, tally: counts,
+				holders: holders, habit: habit, routes: habit.usable(routes), reader: client, tally: counts,
+				abandoned: &running, inFlight: make(chan struct{}, abandonedMax),
 				rng: rand.New(rand.NewPCG(seed, uint64(2+len(contenders)))),
 			})
 		}
 	}
-	var running sync.WaitGroup
 	for _, each := range contenders {
 		running.Go(func() { each.run(ctx) })
 	}
@@ -88,43 +94,56 @@ func contend(
 
 // Holds never overlap while their leases live, and no call is told that its lease has expired, whatever timed out and
 // was retried. Each fault occurs once, in random order, and again until there have been enough acquisitions.
+// A long run has -acquisitions=100000.
 func TestLockHasOneHolder(t *testing.T) {
 	s := seed(t)
-	c := cluster(t, true, programs(t, kinds()...))
+	c := testkit.Describe(t, testkit.Spec{Programs: programs(t, kinds()...), Links: true})
+	var routes []route
+	for _, m := range c.Members {
+		routes = append(routes, grpcRoute(t, "gRPC", m), jsonRoute(t, m), unixRoute(t, m))
+	}
+	testkit.Check(t, c.Start(t.Context()))
 	testkit.NameLinks(t, c)
 	proxy, err := c.Members[0].GRPCProxy("--endpoints=" + strings.Join(c.Endpoints(), ","))
 	testkit.Check(t, err)
 	testkit.Start(t, proxy)
-	routes := []route{grpcRoute(t, "proxy", proxy), grpcRoute(t, "proxy", proxy)}
-	for _, m := range c.Members {
-		routes = append(routes, grpcRoute(t, "gRPC", m), jsonRoute(t, m))
-	}
+	gateway, throughGateway := startGateway(t, c)
+	routes = append(append(routes, throughGateway...), grpcRoute(t, "proxy", proxy), grpcRoute(t, "proxy", proxy))
 	ctx, stop := context.WithCancel(t.Context())
-	counts, done := contend(ctx, t, c, routes, s)
+	counts, done := contend(ctx, t, c, routes, habits, s)
 	defer done()
 	defer stop()
 
 	d, began := &disturber{t: t, c: c, rng: rand.New(rand.NewPCG(s, 1))}, time.Now()
-	all := lockFaults(proxy)
+	all := lockFaults(proxy, gateway)
 	for i := 0; i < len(all) || counts.count(acquired) < *acquisitionsFlag; i++ {
 		if i%len(all) == 0 {
 			d.rng.Shuffle(len(all), func(a, b int) { all[a], all[b] = all[b], all[a] })
 		}
 		f := all[i%len(all)]
-		t.Logf("%s, after %d acquisitions: %s", time.Now().Format(time.TimeOnly+".000"), counts.count(acquired), f.name)
+		t.Logf("%s, after %d acquisitions and %d violations: %s", time.Now().Format(time.TimeOnly+".000"),
+			counts.count(acquired), counts.violations(), f.name)
 		f.run(d)
 		counts.add("faults", "")
 		d.await()
-		enough := counts.count(acquired) + max(contendedLocks, *acquisitionsFlag/longRunFaults)
-		wait.For(t, "more acquisitions", func() bool { return counts.count(acquired) >= enough })
+		awaitMore(t, counts, max(acquisitionsMin, *acquisitionsFlag/longRunFaults))
 	}
 	stop()
 	done()
 	t.Logf("in %v:%v", time.Since(began).Round(time.Second), counts)
-	judgeHolds(t, counts, routes)
+	judgeHolds(t, counts, routes, habits, failedAcquire, failedRelease, checkedKey)
 }
 
-func judgeHolds(t *testing.T, counts *tally, routes []route) {
+// awaitMore waits for n more acquisitions, for as long as they keep coming.
+func awaitMore(t *testing.T, counts *tally, n int) {
+	for enough := counts.count(acquired) + n; counts.count(acquired) < enough; {
+		next := min(enough, counts.count(acquired)+acquisitionsMin)
+		wait.For(t, "more acquisitions", func() bool { return counts.count(acquired) >= next })
+	}
+}
+
+// judgeHolds fails at a violation, and unless each route, habit and needed event has occurred.
+func judgeHolds(t *testing.T, counts *tally, routes []route, habits []habit, needed ...string) {
 	for _, event := range violations {
 		if n := counts.count(event); n > 0 {
 			t.Errorf("%d %s; the first: %s", n, event, counts.first[event])
@@ -132,10 +151,11 @@ func judgeHolds(t *testing.T, counts *tally, routes []route) {
 			t.Logf("0 %s", event)
 		}
 	}
-	needed := []string{failedAcquire, failedRelease, checkedKey}
-	for _, r := range routes {
-		for _, s := range queueServices {
-			needed = append(needed, acquiredBy(s, r))
+	for _, h := range habits {
+		for _, r := range h.usable(routes) {
+			for _, s := range queueServices {
+				needed = append(needed, acquiredBy(s, h, r))
+			}
 		}
 	}
 	for _, event := range needed {

@@ -103,6 +103,6 @@ func describePiece(piece []byte) string {
 	if at := firstKey.FindIndex(head); at != nil && len(head) > shownBytesMax { // only stored data follows
 		head, tail = head[:at[0]], fmt.Sprintf("... %d bytes, CRC %x", len(head[at[0]:]), crc32.ChecksumIEEE(head[at[0]:]))
 	}
-	text := maskNumbers(ownNumber, strings.ReplaceAll(string(head), "\u00a0", " "))
+	text := maskNumbers(ownNumber, strings.ReplaceAll(withoutLockSuffixes(string(head)), "\u00a0", " "))
 	return ownText.ReplaceAllString(text, `"$1":$2""`) + tail + ending
 }

@@ -87,7 +87,7 @@ func (s *lockSide) say(what string, m proto.Message, err error) {
 }
 
 func (s *lockSide) note(format string, args ...any) {
-	s.transcript = append(s.transcript, fmt.Sprintf(format, args...))
+	s.transcript = append(s.transcript, withoutLockSuffixes(fmt.Sprintf(format, args...)))
 }
 
 // protobuf's own error texts hold now one kind of space, now the other.
@@ -186,7 +186,7 @@ func (s *lockSide) doLock(name string, lease int64) { s.beginLock(name, lease).e
 
 func (s *lockSide) unlock(key string) {
 	s.t.Helper()
-	r, err := s.lock.Unlock(s.ctx, &lockpb.UnlockRequest{Key: []byte(key)})
+	r, err := s.lock.Unlock(s.ctx, &lockpb.UnlockRequest{Key: []byte(s.lockKey(key))})
 	s.say("unlock "+key, r, err)
 }
 
@@ -425,7 +425,7 @@ func (s *lockSide) unleased() {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			keys := strings.ReplaceAll(fmt.Sprintf("%s", r.Keys), fmt.Sprintf("%x", id), "LEASE")
+			keys := strings.ReplaceAll(withoutLockSuffixes(fmt.Sprintf("%s", r.Keys)), fmt.Sprintf("%x", id), "LEASE")
 			s.note("%s: lease of %d with %s", what, r.GrantedTTL, keys)
 		}
 	}
@@ -457,8 +457,9 @@ func (s *lockSide) gateway() {
 	s.post("/v3/lock/lock", `{"name":"bQ==","lease":9999}`)
 	s.post("/v3/lock/lock", `{"name":"$$"}`)
 	s.post("/v3/lock/lock", `{"nam`)
-	s.post("/v3/lock/unlock", `{"key":"bS80YQ=="}`)
-	s.post("/v3/lock/unlock", `{"key":"bS80YQ=="}`)
+	held := fmt.Sprintf(`{"key":%q}`, b64(s.lockKey("m/4a")))
+	s.post("/v3/lock/unlock", held)
+	s.post("/v3/lock/unlock", held)
 	s.post("/v3/lock/unlock", ``)
 	s.post("/v3/lock/unlock", `{}`)
 	s.post("/v3beta/lock/unlock", `{}`)

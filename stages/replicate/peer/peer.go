@@ -46,6 +46,8 @@ type peer struct {
 	version atomic.Pointer[string]        // from its newest stream; nil before the first
 	streams [kinds]atomic.Pointer[stream] // that the member has dialled
 
+	lockKeys atomic.Int32 // see noteLockKeys
+
 	mu       sync.Mutex // guards link, for the readers
 	link     link
 	quitOnce sync.Once

@@ -76,6 +76,7 @@ func (p *peer) dialStream(ctx context.Context, k kind) (body io.ReadCloser, at u
 		return nil, at, err
 	}
 	r.Header.Set(headerProposalTerm, "1")
+	p.t.announceLockKeys(r.Header)
 	resp, err := p.t.streams.Do(r)
 	if err != nil {
 		if dial.Refused(err) && dial.Direct(r) {
@@ -88,6 +89,7 @@ func (p *peer) dialStream(ctx context.Context, k kind) (body io.ReadCloser, at u
 		return nil, at, withProxy(r, err)
 	}
 	p.sluice.Store(resp.Header.Get(headerSluice) != "")
+	p.noteLockKeys(resp.Header)
 	p.version.Store(new(resp.Header.Get("X-Server-Version")))
 	return resp.Body, at, nil
 }

@@ -208,6 +208,8 @@ func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.sluice.Store(r.Header.Get(headerSluice) != "")
+	p.noteLockKeys(r.Header)
+	t.announceLockKeys(h)
 	_, done, ok := t.begin(r.Context())
 	defer done()
 	if !ok {

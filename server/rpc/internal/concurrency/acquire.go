@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -23,11 +22,12 @@ const (
 
 // claim is a Lock or Campaign call.
 type claim struct {
-	name      []byte
-	lease     int64
-	value     []byte
-	keepValue bool  // an existing key keeps its value
-	lost      error // the result if the lease ends or the key is deleted on purpose
+	name   []byte
+	lease  int64
+	value  []byte
+	lock   bool  // an existing key keeps its value, and may have a suffix
+	unique bool  // a new key gets a suffix
+	lost   error // the result if the lease ends or the key is deleted on purpose
 }
 
 // entry is a call's key in the queue of a lock or election.
@@ -57,7 +57,6 @@ func (q *queue) acquire(ctx context.Context, c claim) (_ *entry, err error) {
 		return nil, err
 	}
 	p := &entry{claim: c, prefix: queuePrefix(c.name)}
-	p.key = strconv.AppendInt(bytes.Clone(p.prefix), c.lease, 16)
 	err = q.enqueue(ctx, p) // rejects an outdated token
 	if err == nil {
 		err = q.awaitTurn(admitted, p)
@@ -92,15 +91,16 @@ func (q *queue) enqueue(ctx context.Context, p *entry) error {
 		if err := ended(ctx); err != nil {
 			return err
 		}
+		p.key = seen.GetKey()
+		if seen == nil {
+			p.key = p.newKey()
+		}
 		// The call needs the outcome to withdraw its key, even if it is cancelled. The request timeout bounds the wait.
 		r, err := q.store.Txn(context.WithoutCancel(ctx), p.enqueuing(seen))
 		if err != nil {
 			return err
 		}
-		var found *mvccpb.KeyValue
-		if kvs := r.Responses[0].GetResponseRange().GetKvs(); len(kvs) > 0 {
-			found = kvs[0]
-		}
+		found := p.findOwn(r.Responses[0].GetResponseRange().GetKvs())
 		switch {
 		case r.Succeeded && seen == nil:
 			p.revision, p.mark = r.Header.Revision, r.Header.Revision
@@ -121,7 +121,7 @@ func (q *queue) enqueue(ctx context.Context, p *entry) error {
 
 // accepts reports whether the existing key already has the value that the call wants.
 func (p *entry) accepts(kv *mvccpb.KeyValue) bool {
-	return p.keepValue || bytes.Equal(kv.Value, p.value)
+	return p.lock || bytes.Equal(kv.Value, p.value)
 }
 
 // enqueuing returns a transaction that puts the key if it is still as seen, and reads it otherwise. Its second
@@ -131,12 +131,16 @@ func (p *entry) enqueuing(seen *mvccpb.KeyValue) *wire.TxnRequest {
 	if seen != nil && p.accepts(seen) {
 		put = &wire.PutRequest{Key: p.key, IgnoreValue: true, IgnoreLease: true}
 	}
+	unchanged := p.noOwnKey()
+	if seen != nil {
+		unchanged = modifiedAt(p.key, seen.ModRevision)
+	}
 	head := oldest(p.prefix)
 	head.KeysOnly = true
 	return &wire.TxnRequest{
-		Compare: modifiedAt(p.key, seen.GetModRevision()),
+		Compare: unchanged,
 		Success: []wire.RequestOp{{Put: put}, {Range: head}},
-		Failure: []wire.RequestOp{{Range: &wire.RangeRequest{Key: p.key}}, {Range: head}},
+		Failure: []wire.RequestOp{{Range: p.ownKeys()}, {Range: head}},
 	}
 }
 

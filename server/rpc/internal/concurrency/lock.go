@@ -24,7 +24,9 @@ func NewLockServer(store Store, logger *zap.Logger) lockpb.LockServer {
 
 // Lock blocks until the caller's lease holds the named lock.
 func (s *lockServer) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
-	p, err := s.acquire(ctx, claim{name: r.Name, lease: r.Lease, keepValue: true, lost: errSessionExpired})
+	p, err := s.acquire(ctx, claim{
+		name: r.Name, lease: r.Lease, lock: true, unique: s.store.UniqueLockKeys(), lost: errSessionExpired,
+	})
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}

@@ -17,13 +17,15 @@ const sessionTTL = 60
 
 // Enum values of etcdserverpb.Compare and RangeRequest.
 const (
-	compareEqual   = 0
-	compareGreater = 1
-	compareCreate  = 1
-	compareMod     = 2
-	sortByCreation = 2
-	sortAscend     = 1
-	sortDescend    = 2
+	compareEqual    = 0
+	compareGreater  = 1
+	compareNotEqual = 3
+	compareCreate   = 1
+	compareMod      = 2
+	compareLease    = 4
+	sortByCreation  = 2
+	sortAscend      = 1
+	sortDescend     = 2
 )
 
 // queue implements the operations that locks and elections share.

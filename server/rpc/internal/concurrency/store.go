@@ -6,7 +6,11 @@
 //
 // # One holder
 //
-// A key is made of the name and the lease, so a call shares it with its retries and with the caller's later holds.
+// A key is made of the name and the lease, so a call shares it with its retries. A late release must not end the
+// caller's next hold. Resign names the create revision. Unlock names only the key, so Lock adds a random suffix to each
+// key that it creates, if every member can find such a key. Repeating a release until it succeeds is then always safe.
+//
+// A caller that locks again without that may still have its key, and shares it with the next hold.
 // A write of an abandoned call can commit at any time. Four rules keep it from harming the other calls:
 //
 //  1. Lock and Campaign put the key even if it exists. The resulting mod revision is the call's mark.
@@ -16,7 +20,7 @@
 //  4. A waiter whose key another call has withdrawn enqueues again. One whose key was deleted on purpose fails.
 //
 // A request that reaches a member only after its retry, and well ahead of its own cancellation, looks like a new
-// call. A Lock then leaves its key, and an Unlock, which names no revision, releases the current hold.
+// call. A Lock then leaves its key, and an Unlock releases the current hold if that has the same key.
 // The member and the proxy therefore look for a cancellation in the client's socket; see clientconn.CatchUp.
 // The proxy also gives each Unlock a revision; see clientapi.UnlockAsOfKey.
 package concurrency
@@ -49,6 +53,8 @@ type Store interface {
 	RootTxn(ctx context.Context, r *wire.TxnRequest) error
 	GrantLease(ctx context.Context, ttlSeconds int64) (id int64, err error)
 	Watch(ctx context.Context, r watch.CreateRequest) (Watcher, error)
+	// UniqueLockKeys reports whether every member finds a lock's key that has a suffix.
+	UniqueLockKeys() bool
 	// Status converts an error of the other methods to a gRPC status error.
 	Status(err error) error
 }
