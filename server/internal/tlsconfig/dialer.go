@@ -44,19 +44,21 @@ func (s *Set) AnonymousDialer(o Options, skipVerify bool) (*Dialer, error) {
 
 func (s *Set) dialer(o Options, skipVerify, anonymous bool) (_ *Dialer, err error) {
 	d := &Dialer{sessions: &s.sessions}
-	d.base, d.list = s.baseConfig(o)
-	d.base.InsecureSkipVerify = skipVerify
 	if o.CertFile != "" || o.KeyFile != "" {
 		if d.pair, err = s.keyPair(o.CertFile, o.KeyFile, anonymous); err != nil {
 			return nil, err
-		}
-		d.base.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return &d.pair.current().Certificate, nil
 		}
 	}
 	if o.TrustedCAFile != "" {
 		if d.cas, err = s.bundle(o.TrustedCAFile); err != nil {
 			return nil, err
+		}
+	}
+	d.base, d.list = s.baseConfig(o, d.cas)
+	d.base.InsecureSkipVerify = skipVerify
+	if d.pair != nil {
+		d.base.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return &d.pair.current().Certificate, nil
 		}
 	}
 	return d, nil
@@ -88,7 +90,7 @@ func (d *Dialer) Config() *tls.Config {
 // CloseWhenRevoked changes cfg, which must be conn's own copy of Config, so that conn is closed if the server's
 // certificate is revoked later.
 func (d *Dialer) CloseWhenRevoked(conn net.Conn, cfg *tls.Config) {
-	d.sessions.closeWhenRevoked(conn, cfg, d.list)
+	d.sessions.closeWhenRevoked(conn, cfg, d.list, d.cas)
 }
 
 // DialContext opens a TLS connection.

@@ -2,10 +2,8 @@ package tlsconfig
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"net"
 	goruntime "runtime"
-	"slices"
 	"sync"
 	"weak"
 
@@ -16,7 +14,7 @@ import (
 type session struct {
 	conn  net.Conn // below TLS
 	list  *credential[revocations]
-	certs []*x509.Certificate
+	other remote
 }
 
 // sessions holds its entries weakly, so that no listener or dialer has to report a closed connection. The connection's
@@ -27,7 +25,9 @@ type sessions struct {
 }
 
 // closeWhenRevoked changes the configuration of one connection, so that a later version of list can close it.
-func (s *sessions) closeWhenRevoked(conn net.Conn, cfg *tls.Config, list *credential[revocations]) {
+func (s *sessions) closeWhenRevoked(
+	conn net.Conn, cfg *tls.Config, list *credential[revocations], cas *credential[bundle],
+) {
 	if list == nil {
 		return
 	}
@@ -35,7 +35,7 @@ func (s *sessions) closeWhenRevoked(conn net.Conn, cfg *tls.Config, list *creden
 	cfg.VerifyConnection = func(st tls.ConnectionState) error {
 		err := verify(st)
 		if err == nil {
-			entry.certs = st.PeerCertificates
+			entry.other = remoteOf(st, cas)
 			s.add(entry)
 		}
 		return err
@@ -70,7 +70,7 @@ func (s *sessions) closeRevoked(log *zap.Logger) {
 		}
 		version = entry.list.inForce()
 		s.checked[key] = version
-		if slices.ContainsFunc(entry.certs, version.includes) {
+		if version.find(entry.other) != nil {
 			revoked = append(revoked, entry)
 		}
 	}
@@ -78,7 +78,7 @@ func (s *sessions) closeRevoked(log *zap.Logger) {
 	for _, entry := range revoked {
 		if entry.conn.Close() == nil { // otherwise it was closed already
 			log.Warn("closed a connection whose certificate is revoked",
-				zap.Stringer("remote-addr", entry.conn.RemoteAddr()), zap.Stringer("subject", entry.certs[0].Subject))
+				zap.Stringer("remote-addr", entry.conn.RemoteAddr()), zap.Stringer("subject", entry.other.sent[0].Subject))
 		}
 	}
 }

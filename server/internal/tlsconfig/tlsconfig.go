@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,17 +35,19 @@ func (s *Set) Server(o Options) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, list := s.baseConfig(o)
-	cfg.NextProtos = []string{"h2", "http/1.1"}
-	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair.current().Certificate, nil }
-	if o.TrustedCAFile != "" || o.ClientCertAuth {
-		cfg.ClientAuth = tls.RequireAndVerifyClientCert
-	}
 	var cas *credential[bundle]
 	if o.TrustedCAFile != "" {
 		if cas, err = s.bundle(o.TrustedCAFile); err != nil {
 			return nil, err
 		}
+	}
+	cfg, list := s.baseConfig(o, cas)
+	cfg.NextProtos = []string{"h2", "http/1.1"}
+	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair.current().Certificate, nil }
+	if o.TrustedCAFile != "" || o.ClientCertAuth {
+		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+	}
+	if cas != nil {
 		// Verification stays with crypto/tls. It records the chains from which user names are taken, and does not
 		// resume a session whose CA has left ClientCAs.
 		cfg.ClientCAs = cas.current().pool
@@ -59,7 +60,7 @@ func (s *Set) Server(o Options) (*tls.Config, error) {
 		if cas != nil {
 			current.ClientCAs = cas.current().pool
 		}
-		s.sessions.closeWhenRevoked(hello.Conn, current, list)
+		s.sessions.closeWhenRevoked(hello.Conn, current, list, cas)
 		return current, nil
 	}
 	return cfg, nil
@@ -97,8 +98,8 @@ func Client(o Options, skipVerify bool) (*tls.Config, error) {
 }
 
 // baseConfig returns the settings common to both directions. It checks the remote certificate against the allow lists
-// and then the CRL, for resumed sessions too. The list is nil without a CRL file.
-func (s *Set) baseConfig(o Options) (*tls.Config, *credential[revocations]) {
+// and then the CRL, for resumed sessions too. The list is nil without a CRL file, and cas without a CA file.
+func (s *Set) baseConfig(o Options, cas *credential[bundle]) (*tls.Config, *credential[revocations]) {
 	cfg := &tls.Config{
 		MinVersion:   max(o.MinVersion, tls.VersionTLS12),
 		MaxVersion:   o.MaxVersion,
@@ -111,7 +112,7 @@ func (s *Set) baseConfig(o Options) (*tls.Config, *credential[revocations]) {
 	cfg.VerifyConnection = func(st tls.ConnectionState) error {
 		err := o.checkAllowed(st)
 		if err == nil && list != nil {
-			err = checkRevoked(list, st.PeerCertificates)
+			err = checkRevoked(list, remoteOf(st, cas))
 		}
 		if err == nil {
 			s.noteUse(st.VerifiedChains)
@@ -143,15 +144,16 @@ func (o *Options) checkAllowed(st tls.ConnectionState) error {
 }
 
 // checkRevoked rejects revoked certificates. If the CRL has never been readable, it rejects every certificate.
-func checkRevoked(list *credential[revocations], certs []*x509.Certificate) error {
+func checkRevoked(list *credential[revocations], other remote) error {
 	revoked := list.current()
-	if revoked == nil && len(certs) > 0 {
+	if len(other.sent) == 0 {
+		return nil
+	}
+	if revoked == nil {
 		return fmt.Errorf("read revocation list %s: %w", list.paths[0], list.describe().err)
 	}
-	for _, c := range certs {
-		if revoked.includes(c) {
-			return fmt.Errorf("transport: certificate serial %x revoked", c.SerialNumber.Bytes()) // etcd's text
-		}
+	if c := revoked.find(other); c != nil {
+		return fmt.Errorf("transport: certificate serial %x revoked", c.SerialNumber.Bytes()) // etcd's text
 	}
 	return nil
 }
