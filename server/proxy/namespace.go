@@ -94,6 +94,7 @@ func (n namespace) addHandlers(p *proxy) {
 		func(r *lockpb.LockRequest) { r.Name = n.add(r.Name) },
 		func(r *lockpb.LockResponse) { r.Key = n.strip(r.Key) })
 	n.addElection(p)
+	n.confine(p)
 }
 
 func (n namespace) addElection(p *proxy) {

@@ -11,7 +11,8 @@
 // connections of their own, and get more at a member's limit on streams (pool.go).
 //
 // Two differences from etcd's proxy are on purpose. Serializable reads are not cached, so that none is older than what
-// a member would answer. The names of Lock and Election are in the namespace, too.
+// a member would answer. The names of Lock and Election are in the namespace, too, and calls that would reach
+// beyond it are refused (confine.go).
 //
 // Rule: contract/operations.md section 1.8; contract/client-api.md.
 package proxy
