@@ -1,13 +1,13 @@
 // Package readlimit delays the reads that match a rule with read-bytes-per-second.
 //
-// A rule works like a link of that speed: a read passes after the time that its response would take on that link. An
-// idle rule has one second's worth in hand. Reads take turns on the link in small packets, and the large ones use it one
-// at a time, so a small read never waits for a large one.
+// A rule is a token bucket that holds one second's worth of bytes. A read is charged once, and not at all if it gives
+// up. So that a small read never waits for a large one, each class of size has a bucket and a queue of its own.
 package readlimit
 
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -20,9 +20,11 @@ import (
 )
 
 const (
-	burst = time.Second
-	// packet is the time of one turn on the link, and smallMax the time above which a read is large.
-	packet, smallMax = 20 * time.Millisecond, 250 * time.Millisecond
+	// rulesInterval is how soon a waiting read notices that its rule is gone.
+	rulesInterval = 100 * time.Millisecond
+	// marginDivisor reserves a part of a queued read's timeout for its response. In a long queue, every read would
+	// otherwise pass just before its deadline, and use the rate for nothing.
+	marginDivisor = 10
 )
 
 // Limiter applies a member's current rules. It is safe for concurrent use.
@@ -41,14 +43,6 @@ type ruleSet struct {
 	list   []*rule
 }
 
-// rule has two locks, whose waiters can give up.
-type rule struct {
-	propose.Share
-	large chan struct{} // a large read holds it throughout
-	turn  chan struct{} // guards paid
-	paid  time.Time     // when the link has carried all packets so far
-}
-
 // find returns the rule for s, which keeps its state if the set has it.
 func (set *ruleSet) find(s propose.Share) *rule {
 	if set != nil {
@@ -56,7 +50,7 @@ func (set *ruleSet) find(s propose.Share) *rule {
 			return set.list[i]
 		}
 	}
-	return &rule{Share: s, large: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	return newRule(s)
 }
 
 func (l *Limiter) current() *ruleSet {
@@ -103,75 +97,64 @@ func (l *Limiter) Wait(ctx context.Context, user string, size func(prefix string
 	return limited, err
 }
 
+// pay waits until r admits a read.
 func (l *Limiter) pay(ctx context.Context, r *rule, bytes int64) error {
-	const secondsMax = 1 << 30 // fits a Duration
-	left := time.Duration(min(float64(bytes)/float64(r.ReadBytesPerSecond), secondsMax) * float64(time.Second))
-	w := waiter{gate: &l.Gate}
-	defer w.leave()
-	if left > smallMax {
-		if !w.lock(ctx, r.large) {
-			return ctx.Err()
+	counted := false
+	waits := func() {
+		if !counted {
+			counted = true
+			l.Gate.Add(1)
 		}
-		defer func() { <-r.large }()
 	}
-	for ; left > 0; left -= packet {
-		if !slices.Contains(l.current().list, r) {
-			return errRulesChanged
+	defer func() {
+		if counted {
+			l.Gate.Add(-1)
 		}
-		if !w.send(ctx, r, min(left, packet)) {
+	}()
+	own, larger := r.classesFor(bytes)
+	var margin time.Duration
+	select {
+	case own.head <- struct{}{}:
+	default:
+		waits()
+		if deadline, ok := ctx.Deadline(); ok {
+			margin = time.Until(deadline) / marginDivisor
+		}
+		select {
+		case own.head <- struct{}{}:
+		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+	reservation := own.reserve(ctx, bytes, margin)
+	if reservation == nil {
+		<-own.head
+		waits()
+		return l.delay(ctx, r, math.MaxInt64) // an early error would make its client retry faster
+	}
+	defer func() { <-own.head }()
+	if delay := reservation.Delay(); delay > 0 {
+		waits()
+		if err := l.delay(ctx, r, delay); err != nil {
+			reservation.Cancel()
+			return err
+		}
+	}
+	for _, c := range larger {
+		c.bucket.ReserveN(time.Now(), tokens(bytes))
 	}
 	return nil
 }
 
-// waiter counts a read at the gate, from the first time that it must wait. Its methods return false if ctx has ended.
-type waiter struct {
-	gate    *mailbox.Gate
-	counted bool
-}
-
-func (w *waiter) enter() {
-	if !w.counted {
-		w.counted = true
-		w.gate.Add(1)
+// delay waits for d, unless ctx ends or r is removed.
+func (l *Limiter) delay(ctx context.Context, r *rule, d time.Duration) error {
+	for began := time.Now(); time.Since(began) < d; {
+		if !slices.Contains(l.current().list, r) {
+			return errRulesChanged
+		}
+		if !sleep.For(ctx, min(d-time.Since(began), rulesInterval)) {
+			return ctx.Err()
+		}
 	}
-}
-
-func (w *waiter) leave() {
-	if w.counted {
-		w.gate.Add(-1)
-	}
-}
-
-func (w *waiter) lock(ctx context.Context, lock chan struct{}) bool {
-	select {
-	case lock <- struct{}{}:
-		return true
-	default:
-	}
-	w.enter()
-	select {
-	case lock <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// send takes one turn on the link.
-func (w *waiter) send(ctx context.Context, r *rule, takes time.Duration) bool {
-	if !w.lock(ctx, r.turn) {
-		return false
-	}
-	defer func() { <-r.turn }()
-	if idle := time.Now().Add(-burst); r.paid.Before(idle) {
-		r.paid = idle
-	}
-	r.paid = r.paid.Add(takes)
-	if time.Until(r.paid) <= 0 {
-		return true
-	}
-	w.enter()
-	return sleep.For(ctx, time.Until(r.paid))
+	return nil
 }

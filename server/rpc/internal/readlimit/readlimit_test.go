@@ -73,7 +73,7 @@ func TestSmallReadWaitsForNoLargeOneEvenIfThatGivesUp(t *testing.T) {
 		}
 		for range 30 {
 			wait.Advance(250 * time.Millisecond)
-			if waited, err := read(t.Context(), l, "app", 100); waited > 2*packet || err != nil {
+			if waited, err := read(t.Context(), l, "app", 100); waited > 40*time.Millisecond || err != nil {
 				t.Errorf("a small read waited %v: %v", waited, err)
 			}
 		}
@@ -88,7 +88,7 @@ func TestWaitingReadsFollowAChangeOfTheRules(t *testing.T) {
 		var readers sync.WaitGroup
 		for range 10 {
 			readers.Go(func() {
-				if waited, err := read(t.Context(), l, "batch", 1<<20); waited > time.Second+packet || err != nil {
+				if waited, err := read(t.Context(), l, "batch", 1<<20); waited > time.Second+100*time.Millisecond || err != nil {
 					t.Errorf("waited %v: %v", waited, err)
 				}
 			})
@@ -104,6 +104,78 @@ func TestStrictestRuleAppliesAndOutlastsAChangeOfAnother(t *testing.T) {
 		time.AfterFunc(5*time.Second, func() { change(strict) })
 		if waited, err := read(t.Context(), l, "batch", 100); waited != 9*time.Second || err != nil {
 			t.Errorf("waited %v: %v", waited, err)
+		}
+	})
+}
+
+// The readers give up after 5 s, by a deadline or by hanging up, and try again soon.
+func TestCrowdOfReadersGetsTheRateAndDelaysNoSmallRead(t *testing.T) {
+	const bytesPerSecond, duration, patience = 1 << 20, time.Minute, 5 * time.Second
+	for _, c := range []struct {
+		readers  int
+		size     int64
+		deadline bool
+	}{{30, 400_000, true}, {30, 200_000, true}, {300, 200_000, true}, {300, 200_000, false}, {300, 2 << 20, true}} {
+		bubble.Test(t, func(t *testing.T) {
+			l, _ := limiter(propose.Share{Prefix: "/p/", ReadBytesPerSecond: bytesPerSecond})
+			list := func() error {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer time.AfterFunc(patience, cancel).Stop()
+				if c.deadline {
+					ctx, cancel = context.WithTimeout(ctx, patience)
+				}
+				defer cancel()
+				_, err := read(ctx, l, "fleet", c.size)
+				return err
+			}
+			var total atomic.Int64
+			var readers sync.WaitGroup
+			end := time.Now().Add(duration)
+			for i := range c.readers {
+				readers.Go(func() {
+					time.Sleep(time.Duration(i) * 17 * time.Millisecond)
+					for time.Now().Before(end) {
+						if list() != nil {
+							time.Sleep(300 * time.Millisecond)
+						} else if time.Now().Before(end) {
+							total.Add(c.size)
+						}
+					}
+				})
+			}
+			var slowest time.Duration
+			for time.Now().Before(end) {
+				waited, _ := read(t.Context(), l, "app", 10) // its context does not end
+				slowest = max(slowest, waited)
+				wait.Advance(time.Second)
+			}
+			readers.Wait()
+			share := float64(total.Load()) / (bytesPerSecond * duration.Seconds())
+			if share < 0.9 || share > 1.02 || slowest > 0 {
+				t.Errorf("%+v: the readers got %.2f of the rate, and a small read waited %v", c, share, slowest)
+			}
+		})
+	}
+}
+
+func TestReadsOfAllSizesShareOneRate(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		l, _ := limiter(ofUser("batch", 1000))
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Second)
+		defer cancel()
+		var total atomic.Int64
+		var readers sync.WaitGroup
+		for size, pause := range map[int64]time.Duration{10: 40 * time.Millisecond, 200: time.Second, 3000: 0} {
+			readers.Go(func() {
+				for _, err := read(ctx, l, "batch", size); err == nil && ctx.Err() == nil; _, err = read(ctx, l, "batch", size) {
+					total.Add(size)
+					time.Sleep(pause)
+				}
+			})
+		}
+		readers.Wait()
+		if n := total.Load(); n < 95_000 || n > 105_000 {
+			t.Errorf("%d bytes passed in 100 s", n)
 		}
 	})
 }
