@@ -35,6 +35,10 @@ func authCall[R headed](
 	s *authServer, ctx context.Context, r *pb.InternalRaftRequest, set func(R, *pb.ResponseHeader),
 ) (R, error) {
 	var none R
+	// Apply checks the user's roles, but cannot tell that a new password has ended the token.
+	if err := s.awaitRevocations(ctx); err != nil {
+		return none, err
+	}
 	res, err := s.propose(ctx, &wire.Request{Other: r}, propose.System)
 	if err != nil {
 		return none, err
@@ -107,7 +111,7 @@ func (s *authServer) login(ctx context.Context, r *pb.AuthenticateRequest) (*pb.
 		}
 		// The caller's own token, if it has one, does not matter to a login.
 		res, err := s.m.Propose(ctx, &wire.Request{Other: &pb.InternalRaftRequest{
-			Authenticate: &pb.InternalAuthenticateRequest{Name: r.Name, SimpleToken: s.tokenPrefix()},
+			Authenticate: auth.NewLogin(r.Name, s.tokenPrefix(), s.cfg.Now()),
 		}, Trip: calltrace.TripOf(ctx)}, propose.System)
 		if err == nil {
 			err = res.Err

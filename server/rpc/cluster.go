@@ -62,7 +62,7 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	if err != nil {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
-	if err := s.admin(ctx); err != nil {
+	if err := s.clusterAdmin(ctx); err != nil {
 		return nil, err
 	}
 	learner := r.IsLearner || s.cfg.LearnerFirst
@@ -147,7 +147,7 @@ func (s *clusterServer) guardAdd(ctx context.Context, urls []string) error {
 func (s *clusterServer) MemberRemove(
 	ctx context.Context, r *pb.MemberRemoveRequest,
 ) (*pb.MemberRemoveResponse, error) {
-	if err := s.admin(ctx); err != nil {
+	if err := s.clusterAdmin(ctx); err != nil {
 		return nil, err
 	}
 	list, err := s.change(ctx, members.Remove(r.ID))
@@ -162,7 +162,7 @@ func (s *clusterServer) MemberRemove(
 func (s *clusterServer) MemberUpdate(
 	ctx context.Context, r *pb.MemberUpdateRequest,
 ) (*pb.MemberUpdateResponse, error) {
-	if err := s.admin(ctx); err != nil {
+	if err := s.clusterAdmin(ctx); err != nil {
 		return nil, err
 	}
 	urls, err := parsePeerURLs(r.PeerURLs)

@@ -73,6 +73,11 @@ func (s *Server) resolve(ctx context.Context, table *auth.Table, token string) (
 	return who, nil
 }
 
+// tokenConfirmer is an optional extension of Member. Without it, a token whose login was applied late stays invalid.
+type tokenConfirmer interface {
+	ConfirmToken(ctx context.Context, token string)
+}
+
 func (s *Server) findToken(ctx context.Context, table *auth.Table, token string) (auth.Identity, error) {
 	if who, ok := s.m.Tokens().Resolve(table, token); ok {
 		return who, nil
@@ -81,11 +86,16 @@ func (s *Server) findToken(ctx context.Context, table *auth.Table, token string)
 		return who, nil
 	}
 	index, ok := s.m.Tokens().Awaited(token)
-	if !ok || index <= s.m.AppliedIndex() {
+	if !ok {
 		return auth.Identity{}, auth.ErrInvalidToken
 	}
-	// A barrier covers every login that has returned. The index may never come: a restore begins a new log.
-	_ = s.m.Barrier(ctx, nil) // if it fails, the client logs in again
+	if index > s.m.AppliedIndex() {
+		// A barrier covers every login that has returned. The index may never come: a restore begins a new log.
+		_ = s.m.Barrier(ctx, nil) // if it fails, the client logs in again
+	}
+	if m, ok := s.m.(tokenConfirmer); ok {
+		m.ConfirmToken(ctx, token)
+	}
 	if who, ok := s.m.Tokens().Resolve(s.authTable(), token); ok {
 		return who, nil
 	}
@@ -115,6 +125,29 @@ func (s *Server) adminOr(ctx context.Context, role string) error {
 		return err
 	}
 	return privilege.Check(s.authTable(), who, role)
+}
+
+// clusterAdminOr is adminOr for a change of the whole cluster that apply does not check again. It first waits until
+// this member has every revocation that has returned. Such a change needs a quorum anyway.
+func (s *Server) clusterAdminOr(ctx context.Context, role string) error {
+	if err := s.adminOr(ctx, role); err != nil {
+		return err
+	}
+	if err := s.awaitRevocations(ctx); err != nil {
+		return err
+	}
+	return s.adminOr(ctx, role)
+}
+
+// clusterAdmin is clusterAdminOr for root alone.
+func (s *Server) clusterAdmin(ctx context.Context) error { return s.clusterAdminOr(ctx, "") }
+
+// awaitRevocations passes a read barrier if authentication is enabled.
+func (s *Server) awaitRevocations(ctx context.Context) error {
+	if !s.authTable().Enabled() {
+		return nil
+	}
+	return s.barrierForWrite(ctx)
 }
 
 // known refuses whoever is nobody.

@@ -106,7 +106,7 @@ func (s *Server) serveTxn(ctx context.Context, c *call) (*response.Message, erro
 }
 
 func (s *Server) serveCompact(ctx context.Context, c *call) (*response.Message, error) {
-	if err := s.adminOr(ctx, s.cfg.MaintenanceRole); err != nil {
+	if err := s.clusterAdminOr(ctx, s.cfg.MaintenanceRole); err != nil {
 		return nil, err
 	}
 	c.proposal.Compaction = &c.compact

@@ -80,9 +80,9 @@ func (s *maintenanceServer) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.
 	case pb.AlarmRequest_GET:
 		err = s.known(ctx)
 	case pb.AlarmRequest_DEACTIVATE:
-		err = s.adminOr(ctx, s.cfg.MaintenanceRole)
+		err = s.clusterAdminOr(ctx, s.cfg.MaintenanceRole)
 	default:
-		err = s.admin(ctx)
+		err = s.clusterAdmin(ctx)
 	}
 	if err != nil {
 		return nil, err
@@ -239,7 +239,7 @@ func (s *maintenanceServer) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequ
 //
 // Rule: contract/client-api.md section 11.6.
 func (s *maintenanceServer) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.DowngradeResponse, error) {
-	if err := s.admin(ctx); err != nil {
+	if err := s.clusterAdmin(ctx); err != nil {
 		return nil, err
 	}
 	info := &membershippb.DowngradeInfoSetRequest{}

@@ -21,6 +21,7 @@ import (
 var (
 	_ peerStatus     = (*runtime.Member)(nil)
 	_ peerIdentifier = (*runtime.Member)(nil)
+	_ tokenConfirmer = (*runtime.Member)(nil)
 	_ lockKeyChooser = (*runtime.Member)(nil)
 )
 

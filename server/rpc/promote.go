@@ -40,7 +40,7 @@ func WithToken(ctx context.Context, token string) context.Context {
 // Promote makes the learner id a voter, and returns the members after it. It follows changes of leader until the
 // request timeout. The error may be a sentinel or a status.
 func (s *Server) Promote(ctx context.Context, id uint64) ([]members.Member, error) {
-	if err := s.admin(ctx); err != nil {
+	if err := s.clusterAdmin(ctx); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, s.cfg.RequestTimeout, propose.ErrTimeout)

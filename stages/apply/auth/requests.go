@@ -59,7 +59,7 @@ func (s *Store) Authenticate(r *pb.InternalAuthenticateRequest, index uint64) (*
 	if u, ok := s.table.user(r.Name); !ok || u.options.GetNoPassword() {
 		return nil, ErrFailed
 	}
-	token, err := s.tokens.Issue(r.Name, s.table.revision, r.SimpleToken, index)
+	token, err := s.issue(r, index)
 	if err != nil {
 		return nil, err
 	}

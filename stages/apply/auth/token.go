@@ -30,7 +30,8 @@ type Tokens interface {
 
 const tokenShards = 64
 
-// SimpleTokens are random words in a table. A token lives for the TTL after its last use on this member.
+// SimpleTokens are random words in a table. A token lives for the TTL after its last use on this member, or
+// after the login. See replayed.go for a login that is applied late.
 type SimpleTokens struct {
 	ttl    time.Duration    // fixed at NewSimpleTokens
 	now    func() time.Time // likewise
@@ -48,6 +49,7 @@ type tokenShard struct {
 type simpleToken struct {
 	user    string
 	expires time.Time
+	kept    time.Time // until then it stays in the table, even if it has expired
 }
 
 // NewSimpleTokens makes an empty table. now is the clock by which tokens expire.
@@ -65,6 +67,11 @@ func (s *SimpleTokens) shard(token string) *tokenShard {
 
 // Issue returns prefix and index joined by a dot, as every member does for the same entry.
 func (s *SimpleTokens) Issue(name string, _ uint64, prefix string, index uint64) (string, error) {
+	return s.issue(name, prefix, index, 0), nil
+}
+
+// issue adds the token of a login that happened age ago.
+func (s *SimpleTokens) issue(name, prefix string, index uint64, age time.Duration) string {
 	token := prefix + "." + strconv.FormatUint(index, 10)
 	now := s.now()
 	sh := s.shard(token)
@@ -73,17 +80,20 @@ func (s *SimpleTokens) Issue(name string, _ uint64, prefix string, index uint64)
 	if now.Sub(sh.sweep) > s.ttl { // expired tokens go when new ones come, so nobody has to tick
 		sh.sweep = now
 		for k, v := range sh.tokens {
-			if now.After(v.expires) {
+			if now.After(v.kept) {
 				delete(sh.tokens, k)
 			}
 		}
 	}
-	sh.tokens[token] = simpleToken{name, now.Add(s.ttl)}
-	return token, nil
+	sh.tokens[token] = simpleToken{user: name, expires: now.Add(s.ttl - age), kept: now.Add(s.ttl)}
+	return token
 }
 
-// Finish returns what was issued.
-func (s *SimpleTokens) Finish(_ string, _ uint64, issued string) (string, error) { return issued, nil }
+// Finish returns what was issued. On this member, the token lives from now, however long the login has taken.
+func (s *SimpleTokens) Finish(_ string, _ uint64, issued string) (string, error) {
+	s.Confirm(issued)
+	return issued, nil
+}
 
 // Resolve returns the token's user with the auth revision of t, the table at the request's arrival. A token that
 // this member has not yet seen issued is unknown: see Awaited.
@@ -93,14 +103,11 @@ func (s *SimpleTokens) Resolve(t *Table, token string) (Identity, bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	tok, ok := sh.tokens[token]
-	if !ok {
-		return Identity{}, false
-	}
-	if now.After(tok.expires) {
-		delete(sh.tokens, token)
+	if !ok || now.After(tok.expires) {
 		return Identity{}, false
 	}
 	tok.expires = now.Add(s.ttl)
+	tok.kept = tok.expires
 	sh.tokens[token] = tok
 	return Identity{tok.user, t.revision}, true
 }
