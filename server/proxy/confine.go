@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// unconfinedMethods returns the methods that read or delete data outside any namespace. A new member would get all data.
+// unconfinedMethods returns the methods that read or delete data outside any namespace.
+// A new member would get all data.
 func unconfinedMethods() []string {
 	methods := []string{
 		pb.Maintenance_Snapshot_FullMethodName, pb.Maintenance_Hash_FullMethodName, pb.Maintenance_HashKV_FullMethodName,

@@ -28,7 +28,7 @@ import (
 // route is one way to reach the Lock and Election services.
 type route struct {
 	kind string // gRPC, JSON, proxy, Unix socket or gateway
-	// hidesCancellation is set if a request can be acted on although its cancellation is already on the member's machine.
+	// hidesCancellation is set if a member can act on a request whose cancellation has reached its machine.
 	hidesCancellation bool
 	call              func(ctx context.Context, method string, request, response proto.Message) error
 }

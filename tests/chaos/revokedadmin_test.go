@@ -37,11 +37,13 @@ func logIn(t *testing.T, route streamRoute, name string) string {
 
 // clusterChanges are the calls for root whose effect is on every member.
 var clusterChanges = map[string]proto.Message{
-	pb.Cluster_MemberAdd_FullMethodName:     &pb.MemberAddRequest{PeerURLs: []string{"http://127.0.0.1:0"}, IsLearner: true},
+	pb.Cluster_MemberAdd_FullMethodName:     &pb.MemberAddRequest{PeerURLs: []string{"http://127.0.0.1:0"}},
 	pb.Cluster_MemberRemove_FullMethodName:  &pb.MemberRemoveRequest{ID: 1},
 	pb.Cluster_MemberUpdate_FullMethodName:  &pb.MemberUpdateRequest{ID: 1},
 	pb.Cluster_MemberPromote_FullMethodName: &pb.MemberPromoteRequest{ID: 1},
-	pb.Maintenance_Alarm_FullMethodName:     &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE},
+	pb.Maintenance_Alarm_FullMethodName: &pb.AlarmRequest{
+		Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE,
+	},
 	pb.Maintenance_Downgrade_FullMethodName: &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL},
 	pb.KV_Compact_FullMethodName:            &pb.CompactionRequest{Revision: 1},
 	pb.Auth_RoleAdd_FullMethodName:          &pb.AuthRoleAddRequest{Name: "new"},

@@ -31,7 +31,8 @@ func (r revocations) find(other remote) *x509.Certificate {
 	}
 	var revoked *x509.Certificate
 	for _, chain := range other.chains {
-		if revoked = r.findAbove(chain[len(chain)-1:], other.trusted); revoked == nil {
+		revoked = r.findAbove(chain[len(chain)-1:], other.trusted)
+		if revoked == nil {
 			break
 		}
 	}
@@ -54,7 +55,8 @@ func (r revocations) findAbove(path, trusted []*x509.Certificate) (revoked *x509
 		if !bytes.Equal(issuer.RawSubject, ca.RawIssuer) || slices.ContainsFunc(path, issuer.Equal) {
 			continue
 		}
-		if revoked = r.findAbove(append(slices.Clip(path), issuer), trusted); revoked == nil {
+		revoked = r.findAbove(append(slices.Clip(path), issuer), trusted)
+		if revoked == nil {
 			break
 		}
 	}

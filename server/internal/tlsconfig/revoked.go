@@ -78,7 +78,8 @@ func (s *sessions) closeRevoked(log *zap.Logger) {
 	for _, entry := range revoked {
 		if entry.conn.Close() == nil { // otherwise it was closed already
 			log.Warn("closed a connection whose certificate is revoked",
-				zap.Stringer("remote-addr", entry.conn.RemoteAddr()), zap.Stringer("subject", entry.other.sent[0].Subject))
+				zap.Stringer("remote-addr", entry.conn.RemoteAddr()),
+				zap.Stringer("subject", entry.other.sent[0].Subject))
 		}
 	}
 }

@@ -41,7 +41,9 @@ func (p *entry) ownKeys() *wire.RangeRequest {
 // a nested name. A lease has two keys only if a member without unique keys has added the second.
 func (p *entry) findOwn(kvs []*mvccpb.KeyValue) *mvccpb.KeyValue {
 	plain := p.plainKey()
-	i := slices.IndexFunc(kvs, func(kv *mvccpb.KeyValue) bool { return kv.Lease == p.lease || bytes.Equal(kv.Key, plain) })
+	i := slices.IndexFunc(kvs, func(kv *mvccpb.KeyValue) bool {
+		return kv.Lease == p.lease || bytes.Equal(kv.Key, plain)
+	})
 	if i < 0 {
 		return nil
 	}

@@ -88,7 +88,8 @@ func TestWaitingReadsFollowAChangeOfTheRules(t *testing.T) {
 		var readers sync.WaitGroup
 		for range 10 {
 			readers.Go(func() {
-				if waited, err := read(t.Context(), l, "batch", 1<<20); waited > time.Second+100*time.Millisecond || err != nil {
+				waited, err := read(t.Context(), l, "batch", 1<<20)
+				if waited > time.Second+rulesInterval || err != nil {
 					t.Errorf("waited %v: %v", waited, err)
 				}
 			})
@@ -167,7 +168,11 @@ func TestReadsOfAllSizesShareOneRate(t *testing.T) {
 		var readers sync.WaitGroup
 		for size, pause := range map[int64]time.Duration{10: 40 * time.Millisecond, 200: time.Second, 3000: 0} {
 			readers.Go(func() {
-				for _, err := read(ctx, l, "batch", size); err == nil && ctx.Err() == nil; _, err = read(ctx, l, "batch", size) {
+				for {
+					_, err := read(ctx, l, "batch", size)
+					if err != nil || ctx.Err() != nil {
+						return
+					}
 					total.Add(size)
 					time.Sleep(pause)
 				}
