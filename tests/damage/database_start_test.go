@@ -87,7 +87,7 @@ func sweepStarts(t *testing.T, f *fixture, file string) {
 	counts := map[string]int{}
 	for _, m := range sample(startCases(file, len(content), records), 12) {
 		switch got := f.try(t, m); {
-		case got.verdict == intact, got.verdict == refused && namesDatabase(got.detail, file):
+		case got.verdict == intact, got.verdict == fenced, got.verdict == refused && namesDatabase(got.detail, file):
 			counts[string(got.verdict)]++
 		case got.verdict == wrongData && len(got.keys) <= 2 && onlyPayload(m):
 			counts["silent: key name or value bytes"]++

@@ -208,6 +208,7 @@ const (
 	intact    verdict = "intact"     // serves exactly the acknowledged data
 	refused   verdict = "refused"    // exit status 1 with one fatal log line
 	wrongData verdict = "wrong data" // serves, but keys, values or the revision differ
+	fenced    verdict = "fenced"     // runs, but serves nothing, because the data does not match its stored sum
 	crashed   verdict = "crashed"    // anything else: a panic, a signal, a hang
 )
 
@@ -255,10 +256,16 @@ func passForOriginal(t *testing.T, dir string) {
 func (f *fixture) start(t *testing.T, d *process.Daemon) (got outcome) {
 	t.Helper()
 	before := digests(t, filepath.Join(d.Dir, "member"))
-	defer diagnose(t, d).wantAgreement(t, &got)
+	diagnosed := diagnose(t, d)
+	defer diagnosed.wantAgreement(t, &got)
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	defer d.Kill()
+	if strings.Contains(diagnosed.report, "stored sum of checksums") && !strings.Contains(diagnosed.report, "cannot start") {
+		must(t, d.Spawn())
+		testkit.AwaitLog(t, d, "fenced this member")
+		return outcome{verdict: fenced}
+	}
 	err := d.Start(ctx)
 	if err == nil {
 		var result outcome
