@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
 	"sluice/server/rpc"
@@ -82,7 +83,7 @@ func TestCallsThatDoNotEndBlockNoOtherCall(t *testing.T) {
 		})
 		for _, name := range []string{"lock", "election"} {
 			wait.For(t, "the waiter's key", func() bool {
-				r, err := direct.Get(ctx, fmt.Sprintf("%s/%x", name, id))
+				r, err := direct.Get(ctx, fmt.Sprintf("%s/%x", name, id), clientv3.WithPrefix())
 				return err == nil && r.Count == 1
 			})
 		}
