@@ -246,7 +246,8 @@ func TestCopiesOfDifferentMomentsNeverServeDifferentData(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			n := []int{3, 3, 3, 5}[seed%4]
 			withCopies(t, n, func(c *copies) {
-				for _, i := range random.Perm(n) {
+				order := random.Perm(n)
+				for _, i := range order {
 					for range max(random.IntN(4)-1, 0) {
 						c.elect()
 					}
@@ -254,9 +255,12 @@ func TestCopiesOfDifferentMomentsNeverServeDifferentData(t *testing.T) {
 					c.take(i)
 				}
 				c.goBack()
-				for _, i := range random.Perm(n) {
+				if seed%3 == 0 { // otherwise the later copies start later, which is when the histories part
+					order = random.Perm(n)
+				}
+				for _, i := range order {
 					c.start(i)
-					if random.IntN(4) > 0 { // otherwise it starts together with the next one
+					if random.IntN(8) > 0 { // otherwise it starts together with the next one
 						c.watch(15 * time.Second)
 						c.change(random, 24)
 					}
