@@ -45,6 +45,7 @@ type Stage struct {
 	tasks       []work
 	physical    []physicalWaiter // of compactions that are recorded and not yet committed
 	compacting  bool             // the compactor has a job
+	backlog     backlog          // of missed entries ahead of it
 	finished    []finished       // compactions that are not durable yet; one flush is outstanding for the oldest ones
 	sentCompact int64            // compaction revision that watch knows
 	checkpoint  *raftpb.Snapshot // waits for its flush

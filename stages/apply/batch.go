@@ -49,6 +49,8 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 			ack.Responses = append(ack.Responses, b.Responses...)
 		}
 	}
+	// The quorum had room for missed entries. If the file is still too large afterwards, the next write raises the alarm.
+	o.raiseNoSpace = o.raiseNoSpace && !batches[len(batches)-1].(Batch).Missed
 	s.publish()
 	if err := s.send(ctx); err != nil {
 		return err
@@ -61,6 +63,8 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 	}
 	s.cfg.Meter.Record(stamp)
 	s.logBytes += stamp.Bytes
+	s.nextCompaction()
+	s.noteMissed(batches)
 	return s.afterBatch(ctx)
 }
 
@@ -145,7 +149,6 @@ func (s *Stage) afterBatch(ctx context.Context) error {
 		s.tellRemoval()
 	}
 	s.store.SweepIndex(sweepPerBatch)
-	s.nextCompaction()
 	if err := s.checkpointIfDue(ctx); err != nil {
 		return err
 	}

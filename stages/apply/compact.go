@@ -75,6 +75,7 @@ func (s *Stage) nextCompaction() {
 	}
 	c := s.store.NextCompaction()
 	if c == nil {
+		s.backlog.clear()
 		return
 	}
 	job := compaction{c: c, generation: s.generation, begun: s.cfg.Clock.Now()}
@@ -238,8 +239,11 @@ func (s *Stage) scanStep(step *compacted, records int) bool {
 	return true
 }
 
-// overdue reports whether a compaction has fallen behind: the next one is due.
+// overdue reports whether a compaction has fallen behind: apply waits for it, or the next one is due.
 func (s *Stage) overdue(job compaction) bool {
+	if s.backlog.waiting.Load() {
+		return true
+	}
 	v := s.View()
 	defer v.Release()
 	return v.KV.CompactRevision() > job.c.Revision()
@@ -313,8 +317,11 @@ func (s *Stage) await(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// pause lets others have the disk and the applier for d.
+// pause lets others have the disk and the applier for d, unless the applier waits for the compactor.
 func (s *Stage) pause(ctx context.Context, d time.Duration) error {
+	if s.backlog.waiting.Load() {
+		return nil
+	}
 	select {
 	case <-s.cfg.Clock.After(d):
 		return nil

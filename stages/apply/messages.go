@@ -16,6 +16,7 @@ type Message interface{ message() }
 type Batch struct {
 	Entries   []*raftpb.Entry
 	Responses []*raftpb.Message
+	Missed    bool // the entries were committed before this process had them; see backlog
 }
 
 // Install asks to replace the whole state by the database of a received snapshot, which is in place and

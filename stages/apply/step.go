@@ -22,10 +22,14 @@ const (
 // A simulator makes the same calls itself, from one goroutine, with the backend in manual mode.
 func (s *Stage) Begin(ctx context.Context) error { return s.announce(ctx, false) }
 
-// Signal returns the channel that yields a token when in has work.
+// Signal returns the channel that yields a token when in has work. The log has none while apply waits for a compaction,
+// so call it again after each Step.
 func (s *Stage) Signal(in Input) <-chan struct{} {
 	switch in {
 	case InputLog:
+		if s.backlog.waiting.Load() {
+			return nil
+		}
 		return s.cfg.Log.Ready()
 	case InputWork:
 		return s.work.Receiver().Ready()

@@ -80,13 +80,13 @@ type core struct {
 	readFor     uint64               // for which follower the last one was
 	readFirst   uint64               // from which entry
 	forgetAfter int                  // ticks until a leader may be forgotten again
+	outageTicks int                  // ticks until the log is no longer kept for a voter that was down
 	resigning   int                  // ticks for which the leader's resignation can still take effect
 
 	trackerConfig tracker.Config // conf, as status reports it
 
 	poll     poll
 	losses   losses
-	outage   outage
 	pacing   pacing
 	backoff  backoff
 	bootTerm uint64
@@ -177,6 +177,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	c := &core{set: set, log: lg, sending: make(map[uint64]*transfer), heardAt: make(map[uint64]int)}
 	c.check, c.respondedAt = func(Change) (bool, error) { return false, nil }, make(map[uint64]uint64)
 	c.sentAppends = make(map[uint64]*sentAppends)
+	c.pacing.missed = b.HardState.GetCommit()
 	c.credits.persist, c.credits.apply = set.PersistCredits, set.ApplyCredits
 	c.stableMessage = &raftpb.Message{
 		Type: raftpb.MsgStorageAppendResp.Enum(), From: new(raft.LocalAppendThread), To: new(set.ID),

@@ -6,15 +6,40 @@ import "go.etcd.io/raft/v3/raftpb"
 // memory until then. So it delays its acknowledgements, and the leader's window does the rest. The quorum has not
 // needed this follower for those entries. Unlike dropping them, the delay makes the leader send nothing twice.
 
+// missedBatchBytes is the size of a batch of missed entries. apply can wait for a compaction only between two batches.
+const missedBatchBytes = 256 << 10
+
 // pacing is a follower's state.
 type pacing struct {
 	catchingUp bool              // the leader had committed more than the last entries that it sent
+	missed     uint64            // the last entry that was committed before this process had it
 	delayed    []*raftpb.Message // acknowledgements of synced entries
 }
 
 func (p *pacing) noteAppend(m *raftpb.Message) {
 	if n := uint64(len(m.GetEntries())); n > 0 {
 		p.catchingUp = m.GetCommit() > m.GetIndex()+n
+		if p.catchingUp {
+			p.missed = max(p.missed, m.GetCommit())
+		}
+	}
+}
+
+// addCommitted queues committed entries for apply. The responses go with the last batch.
+func (c *core) addCommitted(entries []*raftpb.Entry, responses []*raftpb.Message) {
+	for len(entries) > 0 && entries[0].GetIndex() <= c.pacing.missed {
+		n, bytes := 0, int64(0)
+		for ; n < len(entries) && bytes < missedBatchBytes; n++ {
+			bytes += entryBytes(entries[n])
+		}
+		b := Batch{Entries: entries[:n], Missed: true}
+		if entries = entries[n:]; len(entries) == 0 {
+			b.Responses = responses
+		}
+		c.addWork(pendingWork{batch: b})
+	}
+	if len(entries) > 0 {
+		c.addWork(pendingWork{batch: Batch{Entries: entries, Responses: responses}})
 	}
 }
 

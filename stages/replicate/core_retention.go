@@ -29,32 +29,12 @@ const (
 	returnElections = 10
 )
 
-// outage is a time in which some voter is down. Only the leader knows what that voter lacks, and may not lead for long.
-type outage struct {
-	first uint64 // the first entry that the voter probably lacks; 0 without an outage
-	ticks int    // until the outage is over, if every voter stays connected
-	// earlier has two samples of the applied index, the older one first. A silent voter counts as down only seconds
-	// after its last entry.
-	earlier [2]uint64
-}
-
-// watchOutage is called once per tick.
+// watchOutage is called once per tick. An outage lasts while some voter is down, and until it has had time to show where
+// its log ends.
 func (c *core) watchOutage() {
-	o := &c.outage
-	if c.ticks%(returnElections*c.set.ElectionTicks) == 0 {
-		o.earlier = [2]uint64{o.earlier[1], c.log.applied}
-	}
-	switch {
-	case c.set.Retention.VoterDown:
-		o.ticks = returnElections * c.set.ElectionTicks
-		if o.first == 0 {
-			lagged := min(c.log.applied-min(c.log.applied, c.set.CatchUpEntries), o.earlier[0])
-			o.first = max(lagged, c.log.past.index, 1) + 1 // trimPast gives up entry 1 in any case
-		}
-	case o.ticks > 0:
-		o.ticks--
-	default:
-		o.first = 0
+	c.outageTicks = max(c.outageTicks-1, 0)
+	if c.set.Retention.VoterDown {
+		c.outageTicks = returnElections * c.set.ElectionTicks
 	}
 }
 
@@ -70,26 +50,21 @@ func (c *core) trimPast() {
 		p.forget(min(needed, 2), 0)
 	}
 	p.forget(needed, min(r.SnapshotBytes, max(r.KeptBytes, r.RoomBytes))-c.log.bytes)
-	p.forget(min(needed, c.lacked()), r.KeptBytes-c.log.bytes)
-}
-
-// lacked returns the first entry that some member is known or likely to lack, if the log still has it.
-func (c *core) lacked() uint64 {
-	if c.outage.first > c.log.past.index {
-		return min(c.outage.first, c.lackedByFollowers())
+	if c.outageTicks == 0 { // only the leader knows what an absent voter lacks, and it may not lead for long
+		p.forget(min(needed, c.lackedByFollowers(math.MaxInt)), r.KeptBytes-c.log.bytes)
 	}
-	return c.lackedByFollowers()
 }
 
-// lackedByFollowers is lacked by the leader's knowledge. A follower lacks the entries after its snapshot too.
-func (c *core) lackedByFollowers() uint64 {
+// lackedByFollowers returns the first entry of the log that a follower lacks, as far as the leader knows. It
+// leaves out those that have been silent for more than silentTicks. A follower lacks the entries after its snapshot too.
+func (c *core) lackedByFollowers(silentTicks int) uint64 {
 	first, floor := uint64(math.MaxUint64), c.log.past.index
 	if !c.standing.Leading {
 		return first
 	}
 	c.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		switch {
-		case id == c.set.ID:
+		case id == c.set.ID, c.ticks-max(c.heardAt[id], c.ledAt) > silentTicks && c.sending[id] == nil:
 		case pr.State == tracker.StateSnapshot:
 			if pr.PendingSnapshot >= floor && c.sending[id] != nil {
 				first = min(first, pr.PendingSnapshot+1)
@@ -103,13 +78,17 @@ func (c *core) lackedByFollowers() uint64 {
 	return first
 }
 
-// needed returns the first entry that a leader keeps even if a snapshot would be cheaper: for a follower that lags by
-// at most CatchUpEntries, or to follow a snapshot that is on its way, offered or wanted.
+// needed returns the first entry that a leader keeps even if a snapshot would be cheaper: for a follower that responds
+// and lags by at most CatchUpEntries, or to follow a snapshot that is on its way, offered or wanted.
 func (c *core) needed() uint64 {
 	if !c.standing.Leading || c.single {
 		return math.MaxUint64
 	}
-	need := c.lackedByFollowers()
+	silentTicks := returnElections * c.set.ElectionTicks
+	if c.set.CatchUpEntries < catchUpEntriesDefault { // nothing else is kept for an absent member
+		silentTicks = math.MaxInt
+	}
+	need := c.lackedByFollowers(silentTicks)
 	if applied, catchUp := c.log.applied, c.set.CatchUpEntries; len(c.sending) == 0 && applied > catchUp {
 		need = max(need, applied-catchUp+1)
 	}

@@ -47,10 +47,10 @@
 // of Retention, these are kept:
 //
 //   - On every member, what the WAL keeps anyway, so that a change of leader loses nothing.
-//   - While the volume has room, also what a follower lacks, and on every member what was written since a voter went
+//   - While the volume has room, also what a follower lacks, and on every member the newest entries while a voter is
 //     down. Both rules end where a snapshot is cheaper. They do not apply if CatchUpEntries is below its default.
-//   - On the leader, what a follower lacks that lags by at most CatchUpEntries, or will need after its snapshot, up to
-//     four times the cost of a snapshot. A new member therefore needs only one.
+//   - On the leader, what a follower lacks that responds and lags by at most CatchUpEntries, or will need after its
+//     snapshot, up to four times the cost of a snapshot. A new member therefore needs only one.
 //
 // After CatchUpEntries, a member with an empty log always gets a snapshot. After a restart, the past begins at the
 // newest local snapshot: an upgrade, a repair or a forced start may have changed the database without an entry.

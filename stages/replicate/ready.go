@@ -72,7 +72,7 @@ func (c *core) take(rd *raft.Ready) {
 		case raft.LocalAppendThread:
 			c.addAppend(m)
 		case raft.LocalApplyThread:
-			c.addWork(pendingWork{batch: Batch{Entries: m.GetEntries(), Responses: m.GetResponses()}})
+			c.addCommitted(m.GetEntries(), m.GetResponses())
 		default:
 			c.dispatch(m)
 		}
@@ -259,10 +259,10 @@ func kept(entries, more []*raftpb.Entry) int {
 	return int(max(next, first) - first)
 }
 
-// addWork joins w with what waits for apply, in order; an Install stays apart.
+// addWork joins w with what waits for apply, in order; an Install and a batch of missed entries stay apart.
 func (c *core) addWork(w pendingWork) {
 	n := len(c.work)
-	if n == 0 || w.snapshot != nil || c.work[n-1].snapshot != nil {
+	if n == 0 || w.snapshot != nil || c.work[n-1].snapshot != nil || w.batch.Missed || c.work[n-1].batch.Missed {
 		c.work = append(c.work, w)
 		return
 	}

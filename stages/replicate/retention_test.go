@@ -114,7 +114,6 @@ func TestExtraLogIsGivenUpOnceItCannotHelp(t *testing.T) {
 			s.setDown(false)
 			s.tick(returnElections*s.leader.c.set.ElectionTicks + 2)
 		},
-		"it has missed too much": func(s *retentionScene) { s.write(12_000) },
 		"the room is gone": func(s *retentionScene) {
 			s.leader.c.set.Retention.RoomBytes, s.next.c.set.Retention.RoomBytes = 0, 0
 		},
@@ -130,6 +129,18 @@ func TestExtraLogIsGivenUpOnceItCannotHelp(t *testing.T) {
 			s.write(200)
 			s.checkKept(6000)
 		})
+	}
+}
+
+// Fewer than CatchUpEntries entries can exceed the bound in bytes.
+func TestEveryMemberKeepsTheSameBytesOfLargeEntriesForAnAbsentVoter(t *testing.T) {
+	s := newRetentionScene(t, 1000, 300, 2000, 0)
+	s.write(2000)
+	s.setDown(true)
+	s.tick(returnElections*s.leader.c.set.ElectionTicks + 1)
+	for range 3 {
+		s.write(900)
+		s.checkKept(1000)
 	}
 }
 

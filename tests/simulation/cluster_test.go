@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/runtime"
+	"sluice/server/rpc"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/simnet"
@@ -35,6 +36,7 @@ type plan struct {
 	unsynced      int64         // --raft-unsynced-bytes
 	queue         int           // messages on one way of the network
 	stallMax      time.Duration // --disk-stall-max
+	transport     rpc.Transport
 	faults        simnet.Faults
 	rng           *rand.Rand
 }

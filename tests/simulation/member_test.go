@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,6 +35,8 @@ type member struct {
 	at   string // the address that clients dial: a replacement keeps that of the member it replaces
 	cfg  runtime.Config
 	disk *disk
+
+	snapshots atomic.Int64 // received from leaders
 
 	mu      sync.Mutex // guards running: the faults, and who dials or asks
 	running *process
@@ -101,7 +104,7 @@ func (c *cluster) add(initial string, founding bool) *member {
 		SegmentBytes: c.plan.segment, LogBytes: c.plan.logBytes, MappingBytes: 16 << 20, UnreadViews: 1,
 		UnsyncedBytes: c.plan.unsynced, Mailboxes: c.plan.boxes, Disk: m.disk, Logger: logger, Neighbours: neighbours{c, m},
 		Network: func(n runtime.NetworkConfig) (runtime.Network, error) {
-			return c.net.Join(n.MemberID, n.Inbox, n.Images, n.Databases).Answer(n.Answers), nil
+			return c.net.Join(n.MemberID, n.Inbox, n.Images, countedDatabases{n.Databases, &m.snapshots}).Answer(n.Answers), nil
 		},
 	}
 	c.mu.Lock()
@@ -127,7 +130,7 @@ func (c *cluster) try(m *member) error {
 	r.Start(ctx)
 	p.server = rpc.New(rpc.Config{
 		ServerVersion: "3.7.3", BcryptCost: 4, LearnersMax: 1, StrictReconfig: true, Logger: zap.NewNop(),
-		Tracer: m.cfg.Tracer, Metrics: m.cfg.Metrics,
+		Tracer: m.cfg.Tracer, Metrics: m.cfg.Metrics, Transport: c.plan.transport,
 	}, r)
 	go func() { p.served <- p.server.Serve(context.Background(), nil, http.NotFoundHandler()) }()
 	m.mu.Lock()
