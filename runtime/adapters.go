@@ -162,6 +162,11 @@ func (s standing) Fresh(term uint64) bool {
 	return term != 0 && s.m.replicate.LeaderTerm() == term && s.m.replicate.Fresh()
 }
 
+func (s standing) Follows() bool {
+	now := s.m.replicate.Standing()
+	return now.Leader != 0 && !now.Leading
+}
+
 // Revoke takes all or nothing: one message, so that the pace does not hang on the mailbox's size.
 func (e expireOut) Revoke(term uint64, ids []int64) int {
 	order := leases.Revocation{Term: term, Leases: slices.Clone(ids)}

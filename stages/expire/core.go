@@ -32,7 +32,8 @@ type lease struct {
 	phase    phase
 	dead     bool // revoked: lists may still hold it
 
-	renewed      bool  // since its last checkpoint, under this leader
+	limit        int64 // no election extends it beyond this time of the served clock; forever: none is known
+	promptUntil  int64 // until then, a renewal need not wait for its stamp to be taken back; monotonic
 	outdated     bool  // it has a stamp that this leader does not trust
 	checkpointAt int64 // when the next one is due
 	inFlight     int64 // the last checkpoint that has left, while it may still be applied; else 0
@@ -66,8 +67,13 @@ type core struct {
 	term    uint64 // in which it leads
 
 	promoted int64 // when it began to lead
-	stampAt  int64 // no stamped checkpoint leaves before it
+	stampAt  int64 // no checkpoint leaves before it, unless awaited is set
+	awaited  bool  // a renewal may wait for one of clears
 	outdated int   // leases whose stamps must be taken back first
+	unserved int64 // the time in which no leader could renew leases; the served clock leaves it out
+
+	lateRenewals int   // that have waited for a commit under this leader
+	spareTTL     int64 // leases up to this TTL get no further stamp from it
 
 	expiries    heap
 	checkpoints heap
@@ -192,7 +198,8 @@ func (c *core) granted(now int64, ch *Change) {
 	if old := c.leases[ch.ID]; old != nil {
 		panic(fmt.Sprintf("expire: lease %d granted with TTL %d exists with TTL %d", ch.ID, ch.TTL, old.ttl))
 	}
-	l := &lease{id: ch.ID, ttl: ch.TTL, recorded: ch.Remaining, expiry: forever}
+	l := &lease{id: ch.ID, ttl: ch.TTL, limit: forever, expiry: forever, promptUntil: math.MinInt64}
+	c.record(l, now, ch.Remaining)
 	c.leases[l.id] = l
 	if c.leading {
 		c.extend(l, now, later(now, l.fromRecord()))
@@ -251,6 +258,7 @@ func (c *core) forget(l *lease, err error) {
 func (c *core) promote(now int64, term, previous uint64) {
 	again, newTerm, trusted := c.leading, term != c.term, c.stampsCurrent(term, previous)
 	c.leading, c.term, c.promoted, c.stampAt = true, term, now, now
+	c.lateRenewals, c.spareTTL = 0, 0
 	ls := make([]*lease, 0, len(c.leases))
 	for _, l := range c.leases {
 		if newTerm { // what an earlier term has sent is applied or lost by now
@@ -260,7 +268,10 @@ func (c *core) promote(now int64, term, previous uint64) {
 		if again && l.phase != alive {
 			continue
 		}
-		l.expiry, l.renewed = c.inherit(l, now, trusted && !l.clearing), false
+		c.inherit(l, now, trusted, previous)
+		if !newTerm { // stamps from before its fence may still be applied
+			l.promptUntil = math.MinInt64
+		}
 		ls = append(ls, l)
 	}
 	slices.SortFunc(ls, func(a, b *lease) int {
@@ -290,7 +301,7 @@ func (c *core) demote() {
 		c.answerAll(l.renewals, answer{err: ErrNotPrimary})
 		c.answerAll(l.waiters, answer{err: ErrNotPrimary})
 		*l = lease{ // a fenced leader can resume in the same term, in which its requests may still be applied
-			id: l.id, ttl: l.ttl, recorded: l.recorded, expiry: forever,
+			id: l.id, ttl: l.ttl, recorded: l.recorded, limit: l.limit, expiry: forever, promptUntil: math.MinInt64,
 			inFlight: l.inFlight, clearsSent: l.clearsSent, clearsBefore: l.clearsBefore,
 		}
 	}

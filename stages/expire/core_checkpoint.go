@@ -1,26 +1,40 @@
 package expire
 
-// A checkpoint records a lease's remaining time for later leaders, and a renewal must take it back. etcd does that only
-// with its feature gate. Without the gate it would renew the lease to the recorded time for ever, while it tells the
-// client the whole TTL. Default checkpoints must survive a rollback, so they are stamped: a negative number that holds
-// the seconds and the leader's term. etcd and older releases store such a number, but use only positive ones.
+import "math"
+
+// Each election starts a lease's TTL again, so frequent elections would keep an abandoned lease alive. The first election
+// after a lease's last renewal therefore sets a limit, nine fifths of the TTL later, and no later election extends the
+// lease beyond it. A lease that its leader has granted or renewed has no limit, so a stable cluster writes nothing.
+//
+// A checkpoint records the time until the limit. Followers count it down while they have a leader, so that one checkpoint
+// for each term is enough. It is repeated at doubling intervals only for members that restart.
+//
+// A renewal takes the checkpoint back. While more than a TTL is left until the limit, no successor could end the lease
+// early, so the response does not wait for that commit. A later renewal waits; see spare.
+//
+// etcd takes checkpoints back only with its feature gate. Without the gate it would renew the lease to the recorded time
+// for ever, while it tells the client the whole TTL. Default checkpoints must survive a rollback, so they are stamped: a
+// negative number that holds the seconds and the leader's term. etcd and older releases store such a number, but use only
+// positive ones.
 //
 // Those programs can therefore renew a lease and leave its stamped checkpoint behind. A new leader trusts the stamped
 // checkpoints only if one of them is from the preceding term, which shows that its leader has maintained them all. It
 // then stamps them again, for its own successor. Otherwise, leases start again, and it takes all stamped checkpoints
 // back before it writes a new one.
 const (
-	stampSecondsBits = 34 // the largest TTL fits
+	stampSecondsBits = 34 // the largest limit fits
 	stampTermMask    = 1<<(63-stampSecondsBits) - 1
 
 	// longTTL is the least TTL, in seconds, of a lease that gets stamped checkpoints.
 	longTTL = 20
-	// stampsPerTTL sets their interval.
-	stampsPerTTL = 10
-	// stampIntervalMin is the interval of the shortest long lease, and that of all just after an election.
-	stampIntervalMin = longTTL / stampsPerTTL * second
-	// stampPause is the least time between two entries of them. With checkpointsMax, it bounds the log traffic.
+	// stampIntervalMin is the time from an election to the first of them.
+	stampIntervalMin = 2 * second
+	// stampPause is the least time between two entries that no renewal waits for. With checkpointsMax, it bounds the
+	// log traffic.
 	stampPause = second / 2
+
+	// lateRenewalsMax is how many renewals of one leadership may each wait for a commit of their own.
+	lateRenewalsMax = 8
 
 	// checkpointsMax is how many checkpoints leave together.
 	checkpointsMax = 1000
@@ -52,17 +66,38 @@ func (c *core) stampsCurrent(term, previous uint64) bool {
 	return false
 }
 
-// inherit returns the expiry of a lease under a leader that starts at now.
-//
-// Without a stamp, the former leader may still be renewing the lease, so it gets two election timeouts more: one is not
-// enough when followers may forget a dead leader at once. Renewing a stamped lease takes a commit, so it needs only the
-// time to be reached by its client, and frequent elections do not add up.
-func (c *core) inherit(l *lease, now int64, trusted bool) int64 {
-	grace := 2 * c.electionTimeout
-	if l.stamped() && trusted {
-		return max(later(now, l.stampedSeconds()), now+grace)
+// record notes a lease's last applied checkpoint. It was written earlier, so a follower's limit is never too soon.
+func (c *core) record(l *lease, now, remaining int64) {
+	l.recorded = remaining
+	if l.stamped() && !c.leading {
+		l.limit = later(now-c.unserved, l.stampedSeconds())
 	}
-	return min(later(now, l.fromRecord()), forever-1-grace) + grace
+}
+
+// inherit sets the limit and the expiry of a lease under a leader that starts at now.
+//
+// The former leader may still be renewing the lease, so it gets two election timeouts more: one is not enough when
+// followers may forget a dead leader at once. A lease at its limit gets only that time, to be reached by its client.
+func (c *core) inherit(l *lease, now int64, trusted bool, previous uint64) {
+	grace := 2 * c.electionTimeout
+	l.expiry = later(now+grace, l.fromRecord())
+	limit := later(l.expiry, l.ttl*4/5)
+	switch {
+	case l.recorded > 0:
+		limit = l.expiry
+	case l.stamped() && trusted:
+		limit = later(now, l.stampedSeconds())
+		// Only the writer of a stamp is known to have kept to the limit that the followers derived from it.
+		if l.stampedIn(previous) {
+			limit = min(limit-c.unserved, l.limit) + c.unserved
+		}
+	}
+	l.limit, l.promptUntil = limit-c.unserved, c.clock.monotonic(limit-grace-l.ttl*second)
+	if l.clearing { // it was renewed under this member's preceding term
+		l.limit = forever
+		return
+	}
+	l.expiry = min(l.expiry, max(limit, now+grace))
 }
 
 // adoptStamp plans the first write of a new leader for a stamped lease.
@@ -95,17 +130,33 @@ func (c *core) takeBack(l *lease) {
 	}
 }
 
+// spare counts a lease whose renewal has to wait. After a few of those, it takes back the stamps of all leases with up to
+// twice that TTL: one client may renew thousands in turn, and would lose most of them if each took a commit.
+func (c *core) spare(l *lease) {
+	c.lateRenewals++
+	if c.checkpoint || c.lateRenewals <= lateRenewalsMax || l.ttl <= c.spareTTL {
+		return
+	}
+	c.spareTTL = 2 * l.ttl
+	for _, id := range c.sorted() {
+		if other := c.leases[id]; other.ttl <= c.spareTTL && other.phase == alive {
+			other.limit = forever
+			if !other.unrecorded() {
+				c.takeBack(other)
+			}
+		}
+	}
+}
+
 // plan sets the time of a lease's next checkpoint, if enough of it will be left then.
 func (c *core) plan(l *lease, now int64) {
 	wait := c.checkpointInterval
 	switch {
 	case c.checkpoint:
-	case !c.stamping || l.ttl < longTTL:
+	case !c.stamping || l.ttl < longTTL || l.limit == forever:
 		return
-	case l.renewed: // a client that renews it in time causes no checkpoint
-		wait = min(wait, (l.ttl/2+1)*second)
-	default: // it doubles after an election, so that a short leadership records at least half of its time
-		wait = min(wait, l.ttl/stampsPerTTL*second, max((now-c.promoted)/second*second, stampIntervalMin))
+	default:
+		wait = min(wait, max(now-c.promoted, stampIntervalMin))
 	}
 	l.checkpointAt = now + wait
 	if s := &l.slots[byCheckpoint]; l.expiry > l.checkpointAt && (s.pos == 0 || l.checkpointAt < s.key) {
@@ -124,7 +175,7 @@ func (c *core) mayStamp(now int64) bool {
 // records returns the checkpoints to send now, those to take back first, appended to cps. They stay wanted
 // until recordsSent.
 func (c *core) records(now int64, fresh bool, cps []Checkpoint) []Checkpoint {
-	if !c.leading || !c.trusted(now, fresh) {
+	if !c.leading || !c.trusted(now, fresh) || c.stamping && now < c.stampAt && !c.awaited {
 		return cps
 	}
 	kept := c.clears[:0]
@@ -138,7 +189,7 @@ func (c *core) records(now int64, fresh bool, cps []Checkpoint) []Checkpoint {
 		}
 	}
 	clear(c.clears[len(kept):])
-	c.clears = kept
+	c.clears, c.awaited = kept, c.awaited && len(kept) > 0
 	if c.checkpoints.top(now) == nil || c.stamping && !c.mayStamp(now) {
 		return cps
 	}
@@ -149,7 +200,9 @@ func (c *core) records(now int64, fresh bool, cps []Checkpoint) []Checkpoint {
 		}
 		c.checkpoints.remove(l)
 		switch seconds := (l.expiry - now + second - 1) / second; {
+		case c.stamping && l.limit == forever: // renewed since
 		case seconds > 0 && c.stamping:
+			seconds = max((l.limit-(now-c.unserved)-1)/second+1, 1)
 			cps = append(cps, Checkpoint{ID: l.id, Remaining: stamp(c.term, seconds)})
 		case seconds > 0 && seconds < l.ttl:
 			cps = append(cps, Checkpoint{ID: l.id, Remaining: seconds})
@@ -162,6 +215,9 @@ func (c *core) records(now int64, fresh bool, cps []Checkpoint) []Checkpoint {
 
 // recordsSent says that cps, from the last call of records, have left, or that they were refused.
 func (c *core) recordsSent(now int64, cps []Checkpoint, accepted bool) {
+	if accepted {
+		c.stampAt = now + stampPause
+	}
 	for _, cp := range cps {
 		l := c.leases[cp.ID]
 		switch {
@@ -169,8 +225,7 @@ func (c *core) recordsSent(now int64, cps []Checkpoint, accepted bool) {
 			l.clearAt = max(c.clock.monotonic(now), 1)
 			l.clearsSent++
 		case accepted:
-			l.inFlight, l.clearsBefore, l.renewed = cp.Remaining, l.clearsSent, false
-			c.stampAt = now + stampPause
+			l.inFlight, l.clearsBefore = cp.Remaining, l.clearsSent
 			c.plan(l, now)
 		case cp.Remaining != 0:
 			c.checkpoints.push(l, now+second)
@@ -185,7 +240,7 @@ func (c *core) checkpointed(now, id, remaining int64) {
 	if l == nil {
 		return
 	}
-	l.recorded = remaining
+	c.record(l, now, remaining)
 	switch {
 	case remaining == 0:
 		c.takenBack(l, now)
@@ -193,6 +248,7 @@ func (c *core) checkpointed(now, id, remaining int64) {
 		l.clearsSent -= l.clearsBefore // those were lost
 		l.inFlight, l.clearsBefore = 0, 0
 	case c.leading && l.inFlight == 0:
+		l.promptUntil = math.MinInt64
 		c.takeBack(l) // sent under an earlier leadership: what was renewed since must not be cut short by it
 	}
 }

@@ -8,11 +8,13 @@ import (
 
 const modelTick = second / 10
 
-// leaders is a series of leaders on one log. Entries are applied late, and those of a deposed leader may be lost.
+// leaders is a series of leaders on one log. Entries are applied late, and those of a deposed leader may be lost. The
+// successor is the standby, which has followed the log, or a member that has just started.
 type leaders struct {
 	t        *testing.T
 	rng      *rand.Rand
 	core     *core
+	standby  *core
 	now      int64
 	term     uint64
 	ttls     map[int64]int64
@@ -22,6 +24,7 @@ type leaders struct {
 	queue    [][]Checkpoint
 	stalled  bool // no entry is applied
 	lossy    bool
+	restarts bool // each leader has just started
 
 	entries, checkpoints int
 }
@@ -34,6 +37,7 @@ func newLeaders(t *testing.T, seed uint64, ttls ...int64) *leaders {
 	for i, ttl := range ttls {
 		m.ttls[int64(i+1)], m.earliest[int64(i+1)] = ttl, ttl*second
 	}
+	m.core, m.standby = m.start(), m.start()
 	m.elect()
 	return m
 }
@@ -41,24 +45,50 @@ func newLeaders(t *testing.T, seed uint64, ttls ...int64) *leaders {
 // depose commits a prefix of the leader's entries.
 func (m *leaders) depose() {
 	for _, entry := range m.queue[:m.rng.IntN(len(m.queue)+1)] {
-		for _, cp := range entry {
-			m.recorded[cp.ID] = cp.Remaining
-		}
+		m.record(entry)
 	}
 	m.queue, m.waiting = nil, map[*reply]int64{}
 	m.term++
 }
 
-func (m *leaders) elect() {
-	m.depose()
-	m.core = newCore(settings{
+// apply tells both members of a change.
+func (m *leaders) apply(change Change) {
+	m.core.change(m.now, &change)
+	change.Leads = false
+	m.standby.change(m.now, &change)
+}
+
+func (m *leaders) record(entry []Checkpoint) {
+	for _, cp := range entry {
+		m.recorded[cp.ID] = cp.Remaining
+		m.apply(Change{Kind: Checkpointed, ID: cp.ID, Remaining: cp.Remaining})
+	}
+}
+
+func (m *leaders) start() *core {
+	c := newCore(settings{
 		electionTimeout: second, requestTimeout: 7 * second, revokeRate: 1 << 20,
 		stamping: true, checkpointInterval: 300 * second, mixed: func() bool { return false },
 	}, m.now)
 	for id, ttl := range m.ttls {
-		m.core.change(m.now, &Change{Kind: Granted, ID: id, TTL: ttl, Remaining: m.recorded[id]})
+		c.change(m.now, &Change{Kind: Granted, ID: id, TTL: ttl, Remaining: m.recorded[id]})
 	}
-	m.core.change(m.now, &Change{Kind: Leading, Leads: true, Term: m.term, PreviousTerm: m.term - 1})
+	return c
+}
+
+func (m *leaders) elect() {
+	m.depose()
+	if m.restarts {
+		m.core = m.start()
+	} else {
+		m.core, m.standby = m.standby, m.core
+	}
+	m.lead()
+}
+
+func (m *leaders) lead() {
+	m.apply(Change{Kind: Leading, Leads: true, Term: m.term, PreviousTerm: m.term - 1})
+	m.core.out.answers, m.standby.out.answers = nil, nil
 	m.send()
 }
 
@@ -104,13 +134,11 @@ func (m *leaders) run(duration int64) {
 	for end := m.now + duration; m.now < end; {
 		m.now += modelTick
 		if len(m.queue) > 0 && !m.stalled {
-			for _, cp := range m.queue[0] {
-				m.recorded[cp.ID] = cp.Remaining
-				m.core.change(m.now, &Change{Kind: Checkpointed, ID: cp.ID, Remaining: cp.Remaining})
-			}
+			m.record(m.queue[0])
 			m.queue = m.queue[1:]
 		}
 		m.core.tick(m.now, true)
+		m.standby.tick(m.now, false)
 		ids := m.core.revocations(m.now, true, nil)
 		m.core.sent(m.now, len(ids))
 		for _, id := range ids {
@@ -118,7 +146,7 @@ func (m *leaders) run(duration int64) {
 				m.t.Fatalf("lease %d ends %d ms early", id, (m.earliest[id]-m.now)/1e6)
 			}
 			delete(m.ttls, id)
-			m.core.change(m.now, &Change{Kind: Revoked, ID: id})
+			m.apply(Change{Kind: Revoked, ID: id})
 		}
 		m.send()
 	}
@@ -133,13 +161,18 @@ func TestNoSeriesOfLeadersEndsALeaseEarly(t *testing.T) {
 			case n == 0:
 				m.electEtcd()
 			case n < 4:
+				m.restarts = m.rng.IntN(3) == 0
 				m.elect()
+			case n == 39: // the leader follows itself
+				m.depose()
+				m.lead()
 			case n < 6: // a fence is raised and lifted
 				m.core.change(m.now, &Change{Kind: Leading, Term: m.term})
 				m.core.change(m.now, &Change{Kind: Leading, Leads: true, Term: m.term, PreviousTerm: m.term - 1})
 			case n < 11:
 				m.stalled = !m.stalled
 			case n < 22:
+				m.core.lateRenewals += m.rng.IntN(lateRenewalsMax) // as if there were more leases
 				m.renew(1 + m.rng.Int64N(4))
 			default:
 				m.run(modelTick << m.rng.IntN(8))
@@ -154,29 +187,101 @@ func TestNoSeriesOfLeadersEndsALeaseEarly(t *testing.T) {
 }
 
 func TestLongLeaseEndsHoweverOftenLeadersChange(t *testing.T) {
-	for _, c := range []struct{ ttl, leadership, most int64 }{
-		{20, 6, 30}, {20, 3, 36}, {3600, 3, 7200}, {3600, 60, 7200}, {3600, 1000, 4500},
+	for _, c := range []struct {
+		ttl, leadership, most int64
+		restarts              bool
+	}{
+		{20, 6, 45, false}, {20, 3, 55, false}, {600, 60, 1140, false}, {3600, 60, 6700, false},
+		{3600, 1000, 6500, false}, {20, 6, 80, true}, {3600, 3, 14_400, true}, {3600, 60, 14_400, true},
 	} {
 		m := newLeaders(t, 1, c.ttl)
+		m.restarts = c.restarts
 		for len(m.ttls) > 0 && m.now < c.most*second {
 			m.run(min(c.leadership*second, c.most*second-m.now))
 			m.run(2 * modelTick) // a checkpoint that is due just now gets applied
 			m.elect()
 		}
 		if len(m.ttls) > 0 {
-			t.Errorf("a lease of %d s has outlived %d s of leaderships of %d s", c.ttl, c.most, c.leadership)
+			t.Errorf("%+v: the lease has not ended", c)
 		}
 	}
 }
 
-func TestRenewedAndShortLeasesCauseNoEntries(t *testing.T) {
+// A client that renews within four fifths of the TTL keeps its lease although one renewal fails in an election, as on etcd.
+func TestLeaseSurvivesARenewalThatAnElectionHasCost(t *testing.T) {
+	m := newLeaders(t, 1, 600)
+	m.renew(1)
+	for range 16 {
+		m.elect()
+		m.run(60 * second)
+	}
+	if len(m.ttls) == 0 {
+		t.Error("the lease has ended before the second renewal was due")
+	}
+}
+
+func TestTimeWithoutALeaderDoesNotCountTowardsTheLimit(t *testing.T) {
+	m := newLeaders(t, 1, 60)
+	m.run(3 * second)
+	m.now += 600 * second
+	m.standby.noteLeader(m.now, false, false)
+	m.elect()
+	if left := m.core.leases[1].expiry - m.now; left < 60*second {
+		t.Errorf("%d ns are left", left)
+	}
+}
+
+func TestLeaderWritesNothingForLeasesThatItHasGrantedOrRenewed(t *testing.T) {
 	m := newLeaders(t, 1, 60, longTTL-1)
+	m.apply(Change{Kind: Granted, ID: 3, TTL: 3600})
 	for range 20 {
 		m.renew(1)
-		m.run(30 * second)
+		m.run(59 * second)
 	}
 	if m.entries > 0 {
 		t.Errorf("%d entries were written", m.entries)
+	}
+}
+
+func TestRenewalSoonAfterAnElectionWaitsForNoCommit(t *testing.T) {
+	m := newLeaders(t, 1, 60)
+	m.run(47 * second)
+	m.stalled = true
+	m.renew(1)
+	if m.recorded[1] == 0 || len(m.waiting) > 0 {
+		t.Errorf("checkpoint %d; %d renewals wait", m.recorded[1], len(m.waiting))
+	}
+}
+
+func TestLateRenewalsShareTheirCommitsAndLeaveLongerLeasesAlone(t *testing.T) {
+	const leases = 500
+	m := newLeaders(t, 1, append(slices.Repeat([]int64{60}, leases), 600)...)
+	m.run(55 * second)
+	before := m.entries
+	for id := range int64(leases) {
+		if m.renew(id + 1); len(m.waiting) > 0 {
+			m.run(modelTick)
+		}
+	}
+	if m.entries != before+lateRenewalsMax+1 || m.recorded[leases+1] == 0 {
+		t.Errorf("%d entries; the long lease has the checkpoint %d", m.entries-before, m.recorded[leases+1])
+	}
+}
+
+// After a failed resignation, every read round may take too long to confirm the leadership.
+func TestRenewalCountsFromItsArrivalWhileTheLeadershipIsUnconfirmed(t *testing.T) {
+	m := newLeaders(t, 1, 10)
+	for range 6 {
+		m.now += 3 * second
+		m.core.step(m.now, false, renewMsg{1, &reply{}})
+		m.core.step(m.now, false, confirmedMsg{began: m.now - 1200*second/1000, ok: true})
+	}
+	if len(m.core.out.answers) > 0 {
+		t.Fatal("an unconfirmed leader has responded")
+	}
+	m.run(second)
+	if len(m.ttls) == 0 {
+		t.Error("the lease was revoked")
 	}
 }
 
@@ -191,19 +296,21 @@ func TestCheckpointsOfManyLeasesHaveABoundedRate(t *testing.T) {
 
 func TestBurstTakesAllItsCheckpointsBackInOneEntry(t *testing.T) {
 	m := newLeaders(t, 1, 60, 60, 60)
-	m.run(3 * second)
+	m.run(55 * second)
 	before := m.entries
 	m.core.step(m.now, true, burstMsg{[]int64{1, 2, 3}, &reply{}})
 	m.send()
 	m.run(modelTick)
 	m.core.step(m.now, true, burstMsg{[]int64{1, 2, 3}, &reply{}})
-	if got := m.core.out.answers[0].ttls; before != 1 || m.entries != 2 || len(got) != 3 {
-		t.Errorf("renewed %v after %d and %d entries, want all after 1 and 2", got, before, m.entries)
+	if got := m.core.out.answers[0].ttls; m.entries != before+1 || len(got) != 3 {
+		t.Errorf("renewed %v after %d and %d entries, want all after one more", got, before, m.entries)
 	}
 }
 
 func TestBurstLengthensAShortLeaseBehindACheckpointedOne(t *testing.T) {
-	m := newLeaders(t, 1, 60, 10)
+	m := newLeaders(t, 1, 60)
+	m.run(49 * second)
+	m.apply(Change{Kind: Granted, ID: 2, TTL: 10})
 	m.run(6 * second)
 	m.core.step(m.now, true, burstMsg{[]int64{1, 2}, &reply{}})
 	if left := m.core.leases[2].expiry - m.now; left < 10*second {

@@ -19,27 +19,38 @@ func (c *core) renew(now int64, fresh bool, m renewMsg) {
 		c.answer(m.reply, answer{err: ErrNotPrimary})
 		return
 	}
-	if !c.trusted(now, fresh) {
-		c.park(m, m.reply)
-		return
-	}
 	l := c.leases[m.id]
+	prompt := l != nil && l.lives(now) && c.refresh(l, now) // on arrival: only the response waits for a barrier
 	switch {
+	case !c.trusted(now, fresh):
+		c.park(m, m.reply)
 	case l == nil:
 		c.answer(m.reply, answer{err: ErrNotFound})
 	case !l.lives(now):
 		l.waiters = keep(l.waiters, m.reply)
+	case prompt:
+		c.out.renewed++
+		c.answer(m.reply, answer{granted: l.ttl})
 	default:
 		c.out.renewed++
-		c.lengthen(l, now)
-		if l.unrecorded() {
-			c.answer(m.reply, answer{granted: l.ttl})
-			return
-		}
-		// A later leader must not find the old remaining time: the answer waits until it is taken back.
 		l.renewals = keep(l.renewals, m.reply)
-		c.takeBack(l)
 	}
+}
+
+// refresh lengthens a living lease and has its checkpoint taken back. It reports false if the response must wait for
+// that commit, because a later leader could otherwise end the lease within its TTL.
+func (c *core) refresh(l *lease, now int64) (prompt bool) {
+	c.lengthen(l, now)
+	if l.unrecorded() {
+		return true
+	}
+	prompt = c.stamping && c.clock.monotonic(now) < l.promptUntil
+	if !prompt && !l.clearing {
+		c.spare(l)
+	}
+	c.takeBack(l)
+	c.awaited = c.awaited || !prompt
+	return prompt
 }
 
 // renewBurst renews leases up to the first that renew would refuse or keep. Those behind it are not answered: their
@@ -47,21 +58,11 @@ func (c *core) renew(now int64, fresh bool, m renewMsg) {
 // checkpoints are taken back, so that their renewals share one commit.
 func (c *core) renewBurst(now int64, fresh bool, m burstMsg) {
 	ttls := make([]int64, 0, len(m.ids))
-	for _, id := range m.ids {
+	for i, id := range m.ids {
 		l := c.leases[id]
-		if !c.leading || !c.trusted(now, fresh) || l == nil || !l.lives(now) || !l.unrecorded() {
-			break
-		}
-		c.out.renewed++
-		c.lengthen(l, now)
-		ttls = append(ttls, l.ttl)
-	}
-	for _, id := range m.ids[len(ttls):] {
-		if l := c.leases[id]; c.leading && l != nil && l.lives(now) {
-			c.lengthen(l, now) // or it could expire during that commit, or get another checkpoint
-			if !l.unrecorded() {
-				c.takeBack(l)
-			}
+		if c.leading && l != nil && l.lives(now) && c.refresh(l, now) && c.trusted(now, fresh) && i == len(ttls) {
+			c.out.renewed++
+			ttls = append(ttls, l.ttl)
 		}
 	}
 	c.answer(m.reply, answer{ttls: ttls})
@@ -75,7 +76,7 @@ func (l *lease) unrecorded() bool { return l.recorded == 0 && l.inFlight == 0 &&
 // lengthen gives a lease its whole TTL again, as of now. What a change of leader has added to it stays: for as long as
 // the leader before does not know that it is none any more, it too renews leases, and counts from later.
 func (c *core) lengthen(l *lease, now int64) {
-	l.renewed = true
+	l.limit = forever
 	c.extend(l, now, max(l.expiry, later(now, l.ttl)))
 }
 

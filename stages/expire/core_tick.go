@@ -1,5 +1,12 @@
 package expire
 
+// noteLeader stops the served clock since the last tick unless some leader can renew leases. Call it before tick.
+func (c *core) noteLeader(now int64, fresh, follows bool) {
+	if leads := c.leading && fresh; !leads && !follows {
+		c.unserved += now - c.ticked
+	}
+}
+
 // tick moves leases that have run out to due, and revocations that have not come back in time as well.
 func (c *core) tick(now int64, fresh bool) {
 	c.credit = min(c.credit+(now-c.ticked), second)

@@ -18,6 +18,8 @@ type Standing interface {
 	// Fresh says that this member leads in term as far as it knows, and that its knowledge is fresh: its last tick
 	// is at most three ticks old, and no freeze went unconfirmed. While apply lags, the stage's term can be outdated.
 	Fresh(term uint64) bool
+	// Follows reports whether another member leads, as far as this one knows.
+	Follows() bool
 }
 
 // Out is where the stage's decisions go. Nothing here but Barrier may wait.
@@ -47,9 +49,9 @@ type Config struct {
 	// CheckpointInterval (0 means 5m) is recorded once per interval.
 	Checkpoint         bool
 	CheckpointInterval time.Duration
-	// DefaultCheckpoints applies without Checkpoint. It records leases of 20 s or more, at least once per
-	// CheckpointInterval, in a form that is safe across a rollback. They pause while Mixed, which may be nil, reports a
-	// voter that runs etcd.
+	// DefaultCheckpoints applies without Checkpoint. After an election, it records the leases of 20 s or more that are not
+	// renewed, at least once per CheckpointInterval, in a form that is safe across a rollback. They pause while Mixed,
+	// which may be nil, reports a voter that runs etcd.
 	DefaultCheckpoints bool
 	Mixed              func() bool
 
@@ -265,13 +267,17 @@ func (s *Stage) step(batch []Inbound) {
 		s.core.step(now, fresh, m)
 	}
 	if s.tick.Swap(false) {
+		s.core.noteLeader(now, fresh, s.cfg.Standing.Follows())
 		s.core.tick(now, fresh)
 	}
 	if s.ids = s.core.revocations(now, fresh, s.ids[:0]); len(s.ids) > 0 {
 		s.core.sent(now, s.cfg.Out.Revoke(s.core.term, s.ids))
 	}
-	if cps := s.core.records(now, fresh, nil); len(cps) > 0 {
-		s.core.recordsSent(now, cps, s.cfg.Out.Checkpoint(s.core.term, slices.Clone(cps)))
+	for more := true; more; {
+		cps := s.core.records(now, fresh, nil)
+		accepted := len(cps) > 0 && s.cfg.Out.Checkpoint(s.core.term, slices.Clone(cps))
+		s.core.recordsSent(now, cps, accepted)
+		more = accepted && len(cps) == checkpointsMax
 	}
 	if !s.confirmer.busy && s.core.takeConfirm() {
 		s.confirmer.busy = true

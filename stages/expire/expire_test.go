@@ -70,6 +70,8 @@ func (w *world) close() {
 	w.wg.Wait()
 }
 
+func (w *world) Follows() bool { return true }
+
 func (w *world) Fresh(term uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

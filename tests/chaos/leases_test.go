@@ -6,6 +6,7 @@ import (
 	"flag"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -24,13 +25,14 @@ var leaseRounds = flag.Int("lease-rounds", 5, "faults in TestLeasesEndOnTime; ev
 const (
 	longTTL, shortTTL = 20 * time.Second, 5 * time.Second
 
-	// electionCost is what an election may add to a long lease, besides the time without a leader: the checkpoint
-	// interval of a tenth of the TTL, the pause between two entries of checkpoints, and rounding to seconds.
-	electionCost = longTTL/10 + 1500*time.Millisecond
-	// firstElectionCost is the two election timeouts that a lease without a checkpoint gets.
-	firstElectionCost = 2 * time.Second
-	// renewedCost is the time from a renewal to the next checkpoint.
-	renewedCost = longTTL/2 + time.Second
+	// limit is how long a long lease may last from the first election after its last renewal. It includes two election
+	// timeouts.
+	limit = longTTL*9/5 + 2*time.Second
+	// electionCost is what a later election may add, besides the time without a leader: the first checkpoint interval,
+	// the pause between two entries of checkpoints, and rounding to seconds.
+	electionCost = 3500 * time.Millisecond
+	// lateRenewalsMax is how many late renewals a leader takes before it drops the limits of similar leases.
+	lateRenewalsMax = 8
 	// outageMin is long enough for the followers to elect another leader.
 	outageMin = 2500 * time.Millisecond
 )
@@ -84,14 +86,16 @@ type promisedLease struct {
 	abandoned bool      // it is never renewed
 	earliest  time.Time // a TTL after the last acknowledged grant or renewal was sent
 	latest    time.Time // only for a long lease
+	limited   bool      // latest is its limit: an election has followed its last renewal
 	ended     bool
 }
 
 // leaseCheck holds the leases of a cluster under faults.
 type leaseCheck struct {
 	*disturber
-	client *clientv3.Client
-	leases []*promisedLease
+	client  *clientv3.Client
+	leases  []*promisedLease
+	elected time.Time // no later than the start of the leader's term
 }
 
 var briefly = testkit.Wait{Limit: wait.Limit, Attempt: 2 * time.Second, Pause: 20 * time.Millisecond}
@@ -103,7 +107,7 @@ func (c *leaseCheck) grant(ttl time.Duration, abandoned bool) (l *promisedLease)
 		if err == nil {
 			l = &promisedLease{
 				id: got.ID, ttl: ttl, abandoned: abandoned,
-				earliest: sent.Add(ttl), latest: time.Now().Add(ttl + firstElectionCost),
+				earliest: sent.Add(ttl), latest: time.Now().Add(ttl),
 			}
 		}
 		return err
@@ -183,26 +187,38 @@ func (c *leaseCheck) disturb(f fault, term uint64) uint64 {
 	c.await()
 	next := c.term()
 	cost := time.Since(began) + time.Duration(next-term)*electionCost
+	if strings.HasPrefix(f.name, "kill") { // a member that has restarted lacks the time since the last checkpoint
+		cost += began.Sub(c.elected) / 2
+	}
+	c.elected = began
 	during.Wait()
+	late := 0
+	for _, l := range renewed { // also if the renewal was not acknowledged
+		if l.ttl == longTTL && l.limited && time.Until(l.latest) < longTTL+cost+electionCost {
+			late++
+		}
+	}
 	for _, l := range c.leases {
 		l.latest = l.latest.Add(cost)
-	}
-	for _, l := range renewed { // also if the renewal was not acknowledged
-		if end := time.Now().Add(l.ttl + renewedCost + firstElectionCost); end.After(l.latest) {
-			l.latest = end
+		// The next election may be the first since its renewal.
+		unlimited := slices.Contains(renewed, l) || late > lateRenewalsMax
+		if !l.limited || unlimited {
+			l.latest = time.Now().Add(limit + time.Duration(next-term-1)*electionCost)
 		}
+		l.limited = !unlimited
 	}
 	return next
 }
 
-// A lease never ends before its TTL since its last acknowledged renewal. Without renewals, a long one ends at most a
-// checkpoint interval late for each election. The members have default settings.
+// A lease never ends before its TTL since its last acknowledged renewal. Without renewals, no series of elections
+// keeps a long one beyond its limit. The members have default settings.
 func TestLeasesEndOnTime(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(seed(t), 2))
 	members := cluster(t, true, programs(t, "sluice", "sluice", "sluice"))
 	c := &leaseCheck{disturber: &disturber{t: t, c: members, rng: rng}, client: testkit.Connect(t, members)}
 	c.name()
+	c.elected = time.Now()
 	term, first := c.term(), c.grant(longTTL, true)
 	var order []int
 	for round := range *leaseRounds {
@@ -211,10 +227,10 @@ func TestLeasesEndOnTime(t *testing.T) {
 			c.grant(longTTL, false)
 			c.grant(shortTTL, false)
 		}
-		// Some leaderships are shorter than the checkpoint interval. The first is long enough to show a reset.
+		// Some leaderships are shorter than the checkpoint interval. One is long enough to bring the limit into view.
 		quiet := time.Duration(rng.IntN(6000)) * time.Millisecond
-		if round == 0 {
-			quiet = electionCost + 4*time.Second
+		if round == 1 {
+			quiet = longTTL * 4 / 5
 		}
 		for end := time.Now().Add(quiet); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 			c.observe()

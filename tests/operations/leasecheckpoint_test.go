@@ -6,15 +6,14 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"golang.org/x/sync/errgroup"
 
+	"sluice/bench/process"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )
 
-const checkpointedTTL = 30 // seconds
+const checkpointedTTL = 20 // seconds
 
 func secondsLeft(t *testing.T, client *clientv3.Client, id clientv3.LeaseID) (left int64) {
 	t.Helper()
@@ -28,18 +27,30 @@ func secondsLeft(t *testing.T, client *clientv3.Client, id clientv3.LeaseID) (le
 	return left
 }
 
-// agedLease returns a lease that has lost several checkpoint intervals of its TTL.
-func agedLease(t *testing.T, client *clientv3.Client) clientv3.LeaseID {
+// agedLease returns a lease that three elections have kept alive for longer than its TTL. By default, less than its TTL is
+// then left until its limit.
+func agedLease(t *testing.T, client *clientv3.Client, elect func()) clientv3.LeaseID {
 	t.Helper()
 	lease, err := client.Grant(bounded(t), checkpointedTTL)
 	check(t, err)
-	eventually(t, func(context.Context) error {
-		if left := secondsLeft(t, client, lease.ID); left > checkpointedTTL-9 {
-			return fmt.Errorf("%d s are left", left)
-		}
-		return nil
-	})
+	for range 3 {
+		elect()
+		first := secondsLeft(t, client, lease.ID)
+		eventually(t, func(context.Context) error {
+			if left := secondsLeft(t, client, lease.ID); left > first-10 { // past the checkpoint at 8 s
+				return fmt.Errorf("%d s are left", left)
+			}
+			return nil
+		})
+	}
 	return lease.ID
+}
+
+func restartOf(t *testing.T, d *process.Daemon) func() {
+	return func() {
+		d.Kill()
+		testkit.Start(t, d)
+	}
 }
 
 // renewLease returns a function that requires the lease to last for its TTL from this renewal.
@@ -76,8 +87,13 @@ func TestCheckpointShortensNoLeaseThatAnOlderLeaderRenews(t *testing.T) {
 		c := startCluster(t, program, program, program)
 		makeLeader(t, "", c, c.Members[0])
 		client := connect(t, "", c.Members...)
-		id := agedLease(t, client)
-		makeLeader(t, "", c, c.Members[1])
+		leader := 0
+		elect := func() {
+			leader = 1 - leader
+			makeLeader(t, "", c, c.Members[leader])
+		}
+		id := agedLease(t, client, elect)
+		elect()
 		if left := secondsLeft(t, client, id); left >= checkpointedTTL-2 {
 			t.Fatalf("the lease had no checkpoint: %d s are left after an election", left)
 		}
@@ -99,7 +115,7 @@ func TestCheckpointShortensNoLeaseAfterACrashAndARollback(t *testing.T) {
 	forEachRollback(t, func(t *testing.T, older string) {
 		d := testkit.StartMember(t)
 		client := connect(t, "", d)
-		id := agedLease(t, client)
+		id := agedLease(t, client, restartOf(t, d))
 		d.Kill()
 		startAs(t, d, older)
 		wantWholeTTL := renewLease(t, client, id)
@@ -112,14 +128,14 @@ func TestCheckpointShortensNoLeaseAfterACrashAndARollback(t *testing.T) {
 	})
 }
 
-func TestOnlyTheDefaultCheckpointsALeaseOfThirtySeconds(t *testing.T) {
+func TestOnlyTheDefaultCheckpointsALeaseOfTwentySeconds(t *testing.T) {
 	t.Parallel()
 	for _, gate := range []string{"", "LeaseCheckpoint=true", "LeaseCheckpoint=false"} {
 		t.Run(gate, func(t *testing.T) {
 			t.Parallel()
 			d := testkit.StartMember(t, "--feature-gates="+gate)
 			client := connect(t, "", d)
-			id := agedLease(t, client)
+			id := agedLease(t, client, restartOf(t, d))
 			d.Kill()
 			began := time.Now()
 			testkit.Start(t, d)
@@ -132,44 +148,25 @@ func TestOnlyTheDefaultCheckpointsALeaseOfThirtySeconds(t *testing.T) {
 	}
 }
 
-// With one commit for each, the last renewals on a stream could come too late.
-func TestRenewalsOfCheckpointedLeasesShareTheirCommits(t *testing.T) {
+// Release 0.11.0 wrote a checkpoint after each tenth of the TTL, with the time until the lease's end.
+func TestLeaseWithACheckpointOfAReleaseKeepsItsKeyAndEndsOnTime(t *testing.T) {
 	t.Parallel()
-	const leases = 2000
-	program := testkit.Sluice(t)
-	c := startCluster(t, program, program, program)
+	c := startCluster(t, need.Release(t, "0.11.0"), testkit.Sluice(t))
 	makeLeader(t, "", c, c.Members[0])
-	for n, d := range c.Members[:2] {
-		client, ctx := connect(t, "", d), bounded(t)
-		service := pb.NewLeaseClient(client.ActiveConnection())
-		var group errgroup.Group
-		group.SetLimit(100)
-		for i := range leases {
-			group.Go(func() error {
-				return errOf(service.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: int64(n*leases + i + 1), TTL: checkpointedTTL}))
-			})
+	client, began := connect(t, "", c.Members[1]), time.Now()
+	lease, err := client.Grant(bounded(t), checkpointedTTL)
+	check(t, err)
+	check(t, errOf(client.Put(bounded(t), "k", "v", clientv3.WithLease(lease.ID))))
+	eventually(t, func(context.Context) error {
+		if left := secondsLeft(t, client, lease.ID); left > checkpointedTTL-7 {
+			return fmt.Errorf("%d s are left", left)
 		}
-		check(t, group.Wait())
-		agedLease(t, client)
-		before, err := client.Status(ctx, d.Client)
-		check(t, err)
-		stream, err := service.LeaseKeepAlive(ctx)
-		check(t, err)
-		for i := range leases {
-			check(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(n*leases + i + 1)}))
-		}
-		for range leases {
-			got, err := stream.Recv()
-			if err != nil || got.TTL != checkpointedTTL {
-				t.Fatalf("a renewal through %s got %v, %v", d.Name, got, err)
-			}
-		}
-		after, err := client.Status(ctx, d.Client)
-		check(t, err)
-		entries := after.RaftIndex - before.RaftIndex
-		t.Logf("%d entries for %d renewals through %s", entries, leases, d.Name)
-		if entries == 0 || entries > leases/10 {
-			t.Errorf("want 1 to %d entries", leases/10)
-		}
+		return nil
+	})
+	makeLeader(t, "", c, c.Members[1])
+	got, err := client.TimeToLive(bounded(t), lease.ID, clientv3.WithAttachedKeys())
+	check(t, err)
+	if len(got.Keys) != 1 || got.TTL >= checkpointedTTL-2 || float64(got.TTL+1)+time.Since(began).Seconds() < checkpointedTTL {
+		t.Errorf("%d keys and %d s are left after %v", len(got.Keys), got.TTL, time.Since(began))
 	}
 }

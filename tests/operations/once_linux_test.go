@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,7 +17,6 @@ import (
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
-	"sluice/tests/testkit/releases"
 )
 
 // uniqueWrites puts a new key every 20 ms through each of some members, without waiting for the earlier puts.
@@ -118,12 +116,6 @@ func repeatedProposals(t *testing.T, members []*process.Daemon) (n float64) {
 	return n
 }
 
-// releasedProgram returns the daemon of a release.
-func releasedProgram(t *testing.T, version string) string {
-	i := slices.IndexFunc(releases.All(), func(r releases.Release) bool { return r.Version == version })
-	return need.Releases(t)[i]
-}
-
 func killLeader(t *testing.T, c *process.Cluster) {
 	check(t, c.Members[0].Signal(syscall.SIGSTOP))
 	time.Sleep(200 * time.Millisecond) // so that it dies with unread proposals
@@ -153,7 +145,7 @@ func TestNoWriteTakesEffectTwiceWhicheverLeaderIsLost(t *testing.T) {
 	t.Parallel()
 	current := testkit.Sluice(t)
 	for name, program := range map[string]string{
-		"current": current, "0.9.0": releasedProgram(t, "0.9.0"), "0.8.0": releasedProgram(t, "0.8.0"),
+		"current": current, "0.9.0": need.Release(t, "0.9.0"), "0.8.0": need.Release(t, "0.8.0"),
 		"etcd-3.6": need.Older(t, "3.6").Etcd, "etcd-3.7": need.Oracle(t).Etcd,
 	} {
 		for loss, lose := range leaderLosses {
@@ -188,7 +180,7 @@ func TestNoWriteTakesEffectTwiceWhenItsLeaderIsRolledBack(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	for name, program := range map[string]string{
-		"0.9.0": releasedProgram(t, "0.9.0"), "etcd-3.7": need.Oracle(t).Etcd,
+		"0.9.0": need.Release(t, "0.9.0"), "etcd-3.7": need.Oracle(t).Etcd,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := testkit.StartCluster(t, testkit.Spec{Size: 3})

@@ -31,8 +31,9 @@ var Gates = []Gate{
 	},
 	{
 		Name: "LeaseCheckpoint", Stage: "ALPHA",
-		Help: "Unless this gate is given, leases of 20 s or more keep their remaining time across elections. " +
-			"With true, only those of over 5 minutes do, as in etcd. With false, every election resets all leases.",
+		Help: "Unless this gate is given, an abandoned lease of 20 s or more ends however often the leader changes. " +
+			"With true, leases of over 5 minutes keep their remaining time, as in etcd. " +
+			"With false, every election resets all leases.",
 	},
 	{
 		Name: "LeaseCheckpointPersist", Stage: "ALPHA",

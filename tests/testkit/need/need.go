@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"testing"
 
 	"sluice/bench/programs"
@@ -102,6 +103,13 @@ func FirstRelease(t testing.TB) string {
 func LatestRelease(t testing.TB) string {
 	t.Helper()
 	return release(t, releases.Latest())
+}
+
+// Release returns the daemon of a version, such as "0.11.0".
+func Release(t testing.TB, version string) string {
+	t.Helper()
+	all := releases.All()
+	return release(t, all[slices.IndexFunc(all, func(r releases.Release) bool { return r.Version == version })])
 }
 
 // Releases returns the daemons of all releases, oldest first.
