@@ -9,7 +9,7 @@ const backlogShare = 16
 //
 // Such a member applies hours of writes in seconds, while the compactor works at its usual pace. The file would grow by
 // nearly all that the member has missed, and could exceed a quota that its peers are far from. So apply takes no further
-// batch until the compactions that it has passed are finished.
+// batch until the compactions that it has passed are committed, which lets new records reuse their pages.
 //
 // Only missed entries count. A member that keeps up never waits, however long a compaction takes.
 type backlog struct {
@@ -19,7 +19,7 @@ type backlog struct {
 
 // noteMissed accounts for applied batches, after their compactions were handed to the compactor.
 func (s *Stage) noteMissed(batches []Message) {
-	if !s.compacting {
+	if !s.compacting && len(s.finished) == 0 {
 		return
 	}
 	for _, m := range batches {
@@ -37,7 +37,7 @@ func (s *Stage) noteMissed(batches []Message) {
 	s.backlog.waiting.Store(s.backlog.bytes > allowed)
 }
 
-// clear lets apply go on, once no compaction is unfinished.
+// clear lets apply go on, once every compaction is committed.
 func (b *backlog) clear() {
 	b.bytes = 0
 	b.waiting.Store(false)

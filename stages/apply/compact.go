@@ -75,7 +75,6 @@ func (s *Stage) nextCompaction() {
 	}
 	c := s.store.NextCompaction()
 	if c == nil {
-		s.backlog.clear()
 		return
 	}
 	job := compaction{c: c, generation: s.generation, begun: s.cfg.Clock.Now()}
@@ -359,6 +358,9 @@ func (s *Stage) compactionsDurable(ctx context.Context, n int) error {
 		s.compactionDurable(f)
 	}
 	if s.finished = slices.Delete(s.finished, 0, n); len(s.finished) == 0 {
+		if !s.compacting {
+			s.backlog.clear()
+		}
 		return nil
 	}
 	return s.flushLater(ctx, flush{compactions: len(s.finished)})

@@ -47,6 +47,7 @@ func (s *Stage) install(ctx context.Context, m Install) error {
 	s.cfg.Tokens.Clear() // which of them an entry in between has made invalid is unknown
 	s.checkpoint, s.forced, s.checkpoints, s.logBytes = nil, false, index, 0
 	s.compacting, s.finished = false, nil
+	s.backlog.clear()
 	s.closePhysical(math.MaxInt64)
 	if err := s.announce(ctx, true); err != nil {
 		return err
