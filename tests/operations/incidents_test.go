@@ -70,10 +70,10 @@ func TestHistoryKeepsALeadersDeathThroughRestartsAndADamagedFile(t *testing.T) {
 func TestEtcdAndTheLastReleaseStartBesideAHistory(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := startCluster(t, testkit.Sluice(t), need.LatestRelease(t), need.Oracle(t).Etcd)
+	c := startCluster(t, testkit.Sluice(t), need.Release(t, "0.10.0"), need.Oracle(t).Etcd)
 	d := c.Members[0]
 	awaitHistory(t, d, lastHour, `m1 started Sluice`, `No history from m2 and m3`, `OK: No incident`)
-	for _, program := range []string{need.Oracle(t).Etcd, need.LatestRelease(t), testkit.Sluice(t)} {
+	for _, program := range []string{need.Oracle(t).Etcd, need.Release(t, "0.10.0"), need.LatestRelease(t), testkit.Sluice(t)} {
 		check(t, d.Stop())
 		startAs(t, d, program)
 	}

@@ -239,6 +239,7 @@ func TestRollbacksCopiesAndRestoresAreNoSecondCluster(t *testing.T) {
 		change func(*process.Daemon)
 	}{
 		{"a rollback to etcd", visit(tools.Etcd)},
+		{"a rollback to a release without directory IDs", visit(need.Release(t, "0.10.0"))},
 		{"a rollback to the last release", visit(need.LatestRelease(t))},
 		{"a copy", func(d *process.Daemon) {
 			check(t, os.CopyFS(d.Dir+"-copy/member", os.DirFS(d.Dir+"/member")))

@@ -70,7 +70,8 @@ func (l *diskLoss) found() (running []*process.Daemon) {
 	programs := slices.Repeat([]string{sluice}, size)
 	switch way {
 	case "upgraded":
-		programs = slices.Repeat([]string{need.LatestRelease(l.t)}, size)
+		releases := []string{need.Release(l.t, "0.10.0"), need.LatestRelease(l.t)} // without and with directory IDs
+		programs = slices.Repeat([]string{releases[l.rng.IntN(2)]}, size)
 	case "grown": // the first member still lists only itself, as under kubeadm
 		programs = programs[:1]
 	}

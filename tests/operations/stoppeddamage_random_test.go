@@ -173,6 +173,6 @@ func TestRandomHistoriesMatchTheirStoredSum(t *testing.T) {
 func TestWritesByEtcdAndTheLastReleaseAreNoDamage(t *testing.T) {
 	t.Parallel()
 	program, etcd, release := testkit.Sluice(t), need.Oracle(t), need.LatestRelease(t)
-	runSumHistory(t, []string{program, program, etcd.Etcd, release},
+	runSumHistory(t, []string{program, program, etcd.Etcd, release, need.Release(t, "0.10.0")},
 		sluiceRestore(t), []string{release, "restore"}, []string{etcd.Etcdutl, "snapshot", "restore"})
 }
