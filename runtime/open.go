@@ -135,7 +135,11 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping, Conditions: cfg.Conditions, Pacer: m.pacing.Pacer,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
 	}
-	m.directory = retired.Directory{SnapDir: cfg.snapDir(), MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID}
+	_, appliedTerm := m.boot.Backend.Durable()
+	m.directory = retired.Directory{
+		SnapDir: cfg.snapDir(), MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID,
+		AppliedTerm: min(appliedTerm, m.boot.HardState.Term),
+	}
 	if err = m.directory.Check(); err == nil {
 		err = m.workers.Open(m.env, m.boot.ClusterID, m.boot.Existing)
 	}

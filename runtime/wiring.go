@@ -125,8 +125,9 @@ func stageLoops() []loop {
 		}},
 		{name: "persist-purge", run: func(m *Member) runFunc { return m.persist.Purge }},
 		{name: "replicate", run: func(m *Member) runFunc {
-			_, appliedTerm := m.backend.Durable()
-			return m.directory.IfRolledBack(m.replicate.Run, min(appliedTerm, m.boot.HardState.Term))
+			return m.directory.IfRolledBack(m.replicate.Run, func() uint64 {
+				return max(m.replicate.Standing().Term, m.boot.HardState.Term)
+			})
 		}, sends: []Edge{
 			reserved("persist", "appends, checkpoints"),
 			reserved("persist-reader", "rereads, one at a time"),

@@ -194,7 +194,10 @@ func (e *examiner) readMarkers(c bootstrap.Config) {
 			e.memberID, e.clusterID = marker.MemberID, marker.ClusterID
 		}
 	}
-	mark := retired.Directory{SnapDir: c.SnapDir, MemberID: e.memberID, ClusterID: e.clusterID}
+	mark := retired.Directory{
+		SnapDir: c.SnapDir, MemberID: e.memberID, ClusterID: e.clusterID,
+		AppliedTerm: min(e.db.facts.Term, e.log.HardState.Term),
+	}
 	e.retired, e.retiredPath = mark.Reason(), mark.Path()
 
 	known, err := integrity.Read(c.SnapDir)

@@ -49,7 +49,6 @@ type Config struct {
 	CheckNothingSaved func(ctx context.Context) error
 
 	discovered func() (identity, error) // the outcome of discoverEarly, if it has run
-	keptTerm   bool                     // the log has no entry yet, but a term: the member has lost nothing
 }
 
 // Peers queries the members of a running cluster.

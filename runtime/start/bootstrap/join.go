@@ -66,7 +66,7 @@ func (c *Config) join(ctx context.Context) (identity, error) {
 		return identity{}, fmt.Errorf("error validating peerURLs %s: %w", formatCluster(cluster, existing), err)
 	}
 	for _, m := range existing {
-		if m.ID == f.local && len(m.ClientURLs) > 0 && !c.keptTerm { // it publishes them before its data arrives
+		if m.ID == f.local && len(m.ClientURLs) > 0 {
 			return identity{}, fmt.Errorf("member %s has already been bootstrapped: "+
 				"it has run in this cluster before, but its data is no longer in %s; "+
 				"remove the member and add it again", text.Hex(m.ID), c.DataDir)

@@ -195,8 +195,8 @@ func (c *Config) reopen(ctx context.Context, s *Storage) error {
 		return c.takePlace(ctx, s)
 	}
 	// A power loss during the founding write can keep some of its entries without the hard state that commits them.
-	tornFounding := c.NewCluster && s.HardState.IsZero() && ci == 0
-	if tornFounding || s.LastIndex() == 0 && (s.HardState.IsZero() || !c.NewCluster) {
+	// A member that has a term is known to a leader, which will find it again.
+	if s.HardState.IsZero() && (s.LastIndex() == 0 || c.NewCluster && ci == 0) {
 		return c.resumeFirstStart(ctx, s)
 	}
 	return nil
@@ -205,7 +205,6 @@ func (c *Config) reopen(ctx context.Context, s *Storage) error {
 // resumeFirstStart continues a start that created the log but ended before its first entry. Such a log does not list
 // the members, so they are discovered again.
 func (c *Config) resumeFirstStart(ctx context.Context, s *Storage) error {
-	c.keptTerm = !s.HardState.IsZero()
 	f, err := c.discover(ctx)
 	if err != nil {
 		return err

@@ -29,12 +29,18 @@ type Directory struct {
 	SnapDir   string `json:"-"`
 	MemberID  uint64 `json:"member"`
 	ClusterID uint64 `json:"cluster"`
+
+	AppliedTerm uint64 `json:"-"` // of the last entry in its database
 }
 
 type mark struct {
 	Directory
 	Superseded    bool `json:"superseded,omitempty"`
 	SecondCluster bool `json:"secondCluster,omitempty"`
+
+	// Term is the member's term when its log was found too short, or 0. The mark no longer holds once the member has
+	// applied an entry of a later leader, as it can under etcd.
+	Term uint64 `json:"term,omitempty"`
 }
 
 // Path returns the mark's file.
@@ -42,12 +48,12 @@ func (d Directory) Path() string { return filepath.Join(d.SnapDir, datadir.Retir
 
 // retire marks the directory for one of the reasons above. It returns failure, which has stopped the member, with an
 // explanation.
-func (d Directory) retire(reason, failure error) error {
-	return errors.Join(fmt.Errorf("%w; %w", failure, d.explain(reason)), d.write(reason))
+func (d Directory) retire(reason, failure error, term uint64) error {
+	return errors.Join(fmt.Errorf("%w; %w", failure, d.explain(reason)), d.write(reason, term))
 }
 
-func (d Directory) write(reason error) error {
-	m := mark{d, errors.Is(reason, ErrSuperseded), errors.Is(reason, ErrSecondCluster)}
+func (d Directory) write(reason error, term uint64) error {
+	m := mark{d, errors.Is(reason, ErrSuperseded), errors.Is(reason, ErrSecondCluster), term}
 	return datadir.WriteJSON(d.SnapDir, datadir.Retired, m)
 }
 
@@ -62,7 +68,7 @@ func (d Directory) Reason() error {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)
 	case m.MemberID == 0:
 		return ErrUnreadable
-	case m.MemberID != d.MemberID || m.ClusterID != d.ClusterID:
+	case m.MemberID != d.MemberID || m.ClusterID != d.ClusterID, m.Term != 0 && d.AppliedTerm > m.Term:
 		return nil
 	case m.Superseded:
 		return ErrSuperseded
@@ -88,15 +94,15 @@ func (d Directory) explain(reason error) error {
 type loop = func(context.Context) error
 
 // IfRolledBack wraps the replicate stage. It retires the directory if the log ends before what the leader knows it to
-// have, which raft says only in text. term is that of the last applied entry.
+// have, which raft says only in text. current returns the member's term.
 //
 // It spares a member that has never applied a leader's entry. When a cluster is restored or reset under its old IDs, one
 // member at a time, the old leader stops the first ones in the same way.
-func (d Directory) IfRolledBack(replicate loop, term uint64) loop {
+func (d Directory) IfRolledBack(replicate loop, current func() uint64) loop {
 	return func(ctx context.Context) error {
 		err := replicate(ctx)
-		if err != nil && term > 1 && strings.Contains(err.Error(), "Was the raft log corrupted, truncated, or lost?") {
-			return d.retire(ErrRolledBack, err)
+		if err != nil && d.AppliedTerm > 1 && strings.Contains(err.Error(), "Was the raft log corrupted, truncated, or lost?") {
+			return d.retire(ErrRolledBack, err, current())
 		}
 		return err
 	}
@@ -111,7 +117,7 @@ func (d Directory) IfSuperseded(removal loop, ready <-chan struct{}, replaced fu
 		case <-ready: // an operator has removed it
 		default:
 			if errors.Is(err, leadership.ErrRemoved) && replaced(ctx) {
-				return d.retire(ErrSuperseded, err)
+				return d.retire(ErrSuperseded, err, 0)
 			}
 		}
 		return err
@@ -124,7 +130,7 @@ func (d Directory) IfSecondCluster(keeper loop) loop {
 	return func(ctx context.Context) error {
 		err := keeper(ctx)
 		if errors.Is(err, ErrSecondCluster) {
-			return errors.Join(d.explain(err), d.write(err))
+			return errors.Join(d.explain(err), d.write(err, 0))
 		}
 		return err
 	}
