@@ -11,6 +11,7 @@ import (
 
 	"sluice/internal/datadir"
 	"sluice/runtime/workers/leadership"
+	"sluice/stages/replicate"
 )
 
 // The reasons for a mark.
@@ -21,6 +22,8 @@ var (
 		"rollback to an older copy")
 	ErrSecondCluster = errors.New("this data directory holds a second cluster: the member was started without its data " +
 		"and bootstrapped again, while its first cluster still runs under the same ID")
+	ErrContradicted = errors.New("this data directory's log contradicts the cluster's, as when the members have gone " +
+		"back to copies of different moments")
 	ErrUnreadable = errors.New("this data directory may be out of date, because it has a retired mark that cannot be read")
 )
 
@@ -37,6 +40,7 @@ type mark struct {
 	Directory
 	Superseded    bool `json:"superseded,omitempty"`
 	SecondCluster bool `json:"secondCluster,omitempty"`
+	Contradicted  bool `json:"contradicted,omitempty"`
 
 	// Term is the member's term when its log was found too short, or 0. The mark no longer holds once the member has
 	// applied an entry of a later leader, as it can under etcd.
@@ -53,7 +57,10 @@ func (d Directory) retire(reason, failure error, term uint64) error {
 }
 
 func (d Directory) write(reason error, term uint64) error {
-	m := mark{d, errors.Is(reason, ErrSuperseded), errors.Is(reason, ErrSecondCluster), term}
+	m := mark{
+		Directory: d, Superseded: errors.Is(reason, ErrSuperseded), SecondCluster: errors.Is(reason, ErrSecondCluster),
+		Contradicted: errors.Is(reason, ErrContradicted), Term: term,
+	}
 	return datadir.WriteJSON(d.SnapDir, datadir.Retired, m)
 }
 
@@ -74,6 +81,8 @@ func (d Directory) Reason() error {
 		return ErrSuperseded
 	case m.SecondCluster:
 		return ErrSecondCluster
+	case m.Contradicted:
+		return ErrContradicted
 	}
 	return ErrRolledBack
 }
@@ -93,14 +102,17 @@ func (d Directory) explain(reason error) error {
 
 type loop = func(context.Context) error
 
-// IfRolledBack wraps the replicate stage. It retires the directory if the log ends before what the leader knows it to
-// have, which raft says only in text. current returns the member's term.
+// IfRolledBack wraps the replicate stage. It retires the directory if the log contradicts the leader's, or ends before
+// what the leader knows it to have, which raft says only in text. current returns the member's term.
 //
 // It spares a member that has never applied a leader's entry. When a cluster is restored or reset under its old IDs, one
 // member at a time, the old leader stops the first ones in the same way.
-func (d Directory) IfRolledBack(replicate loop, current func() uint64) loop {
+func (d Directory) IfRolledBack(stage loop, current func() uint64) loop {
 	return func(ctx context.Context) error {
-		err := replicate(ctx)
+		err := stage(ctx)
+		if errors.Is(err, replicate.ErrContradicted) {
+			return d.retire(ErrContradicted, err, 0)
+		}
 		if err != nil && d.AppliedTerm > 1 && strings.Contains(err.Error(), "Was the raft log corrupted, truncated, or lost?") {
 			return d.retire(ErrRolledBack, err, current())
 		}
