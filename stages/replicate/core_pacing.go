@@ -7,7 +7,7 @@ import "go.etcd.io/raft/v3/raftpb"
 // needed this follower for those entries. Unlike dropping them, the delay makes the leader send nothing twice.
 
 // missedBatchBytes is the size of a batch of missed entries. apply can wait for a compaction only between two batches.
-const missedBatchBytes = 256 << 10
+const missedBatchBytes = 64 << 10
 
 // pacing is a follower's state.
 type pacing struct {
