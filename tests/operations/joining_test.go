@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ import (
 	"sluice/tests/testkit/longtest"
 )
 
-// startUnreachable lets a new member learn the term but none of the data, and kills it.
+// startUnreachable lets a new member learn the term but none of the data, and stops it.
 func startUnreachable(t *testing.T, d *process.Daemon) {
 	t.Helper()
 	flags := d.Extra
@@ -27,8 +28,10 @@ func startUnreachable(t *testing.T, d *process.Daemon) {
 		}
 		return nil
 	})
-	patiently.Metric(t, d, "etcd_disk_wal_fsync_duration_seconds_count", 2)
-	d.Kill()
+	check(t, d.Stop())
+	if out, _ := doctorOf(t, d); !regexp.MustCompile(`last entry 0, commit index 0, term [1-9]`).MatchString(out) {
+		t.Fatalf("the log is not empty, or has no term:\n%s", out)
+	}
 	d.Extra = flags
 }
 
