@@ -24,6 +24,7 @@
 //
 // In TestThirdPartyClientsWorkThroughFaults, gRPC's libraries and Patroni share one cluster and one sequence of faults:
 // a rolling restart, a killed leader, and a member that cannot serve because its peers reject its certificate.
+// TestJSONClientsWorkBehindNginx runs the JSON clients through a reverse proxy that changes the Host header.
 // TestClientsResumeAfterARollingRestart runs every client that resumes watches, on every path. The remaining tests use
 // etcd's Go client, or check how HAProxy treats a member.
 //
