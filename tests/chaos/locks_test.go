@@ -22,7 +22,7 @@ import (
 
 var (
 	acquisitionsFlag = flag.Int("acquisitions", 1000, "the least number of acquisitions in TestLockHasOneHolder")
-	contendedLocks   = flag.Int("locks", 24, "the number of locks and elections that contenders compete for")
+	contendedLocks   = flag.Int("locks", 64, "the number of locks and elections that contenders compete for")
 )
 
 const (
