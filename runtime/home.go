@@ -19,6 +19,7 @@ func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers[leases.CallQueries] = m.leases.ServeQueries
 	answers[lineage.Call] = m.net.lineage.Serve
 	answers[compare.Call] = m.comparison.Serve
+	answers[callTokenAlive] = m.serveTokenAlive
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}

@@ -99,11 +99,9 @@ func (n *network) make(m *Member) (err error) {
 	if n.lineage, err = n.openLineage(); err != nil {
 		return err
 	}
-	answers := m.answers()
-	answers[callTokenAlive] = m.serveTokenAlive
 	n.outer, err = m.cfg.Network(NetworkConfig{
 		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
-		Answers: answers, Streams: m.workers.Streams(), Expels: m.restoreGuard.Expels, Lineage: n.lineage,
+		Answers: m.answers(), Streams: m.workers.Streams(), Expels: m.restoreGuard.Expels, Lineage: n.lineage,
 	})
 	if err == nil {
 		n.know(n.table.Load())
