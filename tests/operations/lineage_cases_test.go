@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,6 +47,9 @@ func awaitRivalReport(t *testing.T, d *process.Daemon, want bool) {
 func wantRefusedWrites(t *testing.T, members ...*process.Daemon) {
 	t.Helper()
 	for _, d := range members {
+		for _, probe := range []string{"/health", "/readyz"} {
+			awaitFencePage(t, d.Client+probe, "", http.StatusServiceUnavailable, "an earlier cluster")
+		}
 		client := connect(t, "", d)
 		for _, err := range []error{errOf(client.Put(bounded(t), "k-late", "")), errOf(client.Grant(bounded(t), 60))} {
 			if err == nil || !strings.Contains(err.Error(), "remove that member to keep this cluster") {
@@ -75,10 +79,10 @@ func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
 	for _, d := range emptied {
 		check(t, d.Stop())
 	}
-	startTogether(t, emptied...)
+	spawnAll(t, emptied...)
+	wantKeyNames(t, "k-new", emptied...)
 	awaitRivalReport(t, emptied[0], true)
 	wantRefusedWrites(t, emptied...)
-	wantKeyNames(t, "k-new", emptied...)
 	check(t, downloadSnapshot(bounded(t), connect(t, "", emptied[0])))
 
 	// The second cluster's verdict on the ID must not tell the operator to delete the first cluster's data.

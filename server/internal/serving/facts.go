@@ -23,6 +23,7 @@ type (
 	fenceNotifier interface{ FenceChanged() <-chan struct{} }
 	spaceLimited  interface{ KeepingUp() context.Context }
 	removable     interface{ Removed() bool }
+	supersedable  interface{ Superseded() error }
 	monitored     interface {
 		CutOff() error
 		Uncommitted() error
@@ -41,6 +42,7 @@ type FullMember interface {
 	fenceNotifier
 	spaceLimited
 	removable
+	supersedable
 	monitored
 	restartable
 }
@@ -111,6 +113,10 @@ func (f *Facts) Err(c Cause) error {
 		return f.monitor.CutOff()
 	case c == Uncommitted && f.monitor != nil:
 		return f.monitor.Uncommitted()
+	case c == SecondCluster:
+		if m, ok := f.member.(supersedable); ok {
+			return m.Superseded()
+		}
 	case c == Defragmenting && f.defrags.Load() > 0:
 		return errDefragmenting
 	}

@@ -55,6 +55,7 @@ func TestManualHasTheTable(t *testing.T) {
 		Fenced: "[Fenced](damage.md#fencing)", Stalled: "Stalled disk", NoLeader: "No leader",
 		OutOfSpace: "[Full volume](capacity.md#the-reserve)", NotReady: "Cannot rejoin", Removed: "Removed",
 		CutOff: "Cannot dial the leader", Uncommitted: "Nothing commits", Defragmenting: "`StopGRPCServiceOnDefrag`",
+		SecondCluster: "[A second cluster](#a-second-cluster)",
 	} {
 		e, text := table[c], ""
 		if e.named != nil {

@@ -29,6 +29,7 @@ const (
 	Removed       // and the other members know it
 	CutOff        // the member cannot dial its leader
 	Uncommitted   // too few voters store entries
+	SecondCluster // a member has the data of an earlier cluster with the same ID
 	Defragmenting // only with the feature gate StopGRPCServiceOnDefrag
 	causeCount
 )
@@ -98,6 +99,8 @@ var table = [causeCount]effect{
 	CutOff:        {fails: Health | ReadyRead | grpcHealth},
 	Uncommitted:   {fails: Health | ReadyRead | grpcStrict},
 	Defragmenting: {fails: grpcHealth},
+	// The member itself refuses changes of keys and leases. Snapshots and membership changes must keep working.
+	SecondCluster: {fails: Health | ReadyRead},
 }
 
 var (
