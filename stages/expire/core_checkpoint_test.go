@@ -259,7 +259,8 @@ func TestLateRenewalsShareTheirCommitsAndLeaveLongerLeasesAlone(t *testing.T) {
 	m.run(55 * second)
 	before := m.entries
 	for id := range int64(leases) {
-		if m.renew(id + 1); len(m.waiting) > 0 {
+		m.renew(id + 1)
+		if len(m.waiting) > 0 {
 			m.run(modelTick)
 		}
 	}

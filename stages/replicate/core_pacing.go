@@ -33,7 +33,8 @@ func (c *core) addCommitted(entries []*raftpb.Entry, responses []*raftpb.Message
 			bytes += entryBytes(entries[n])
 		}
 		b := Batch{Entries: entries[:n], Missed: true}
-		if entries = entries[n:]; len(entries) == 0 {
+		entries = entries[n:]
+		if len(entries) == 0 {
 			b.Responses = responses
 		}
 		c.addWork(pendingWork{batch: b})
