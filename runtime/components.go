@@ -141,8 +141,8 @@ func (m *Member) buildMonitors() {
 }
 
 // wantsComparison reports whether this start compares the member's history with its peers'. A new member has only the
-// present cluster's. Damage in a database that etcd has written is left to etcd's checks if they are on, because a fence
-// would keep them from raising the alarm that their operator expects.
+// present cluster's. Damage in a database that etcd has written is left to etcd's checks if they are on, because a
+// fence would keep them from raising the alarm that their operator expects.
 func (m *Member) wantsComparison() bool {
 	r := m.backend.Acquire()
 	defer r.Release()

@@ -8,8 +8,8 @@ const backlogShare = 16
 // backlog keeps a member that catches up from outrunning its compactions.
 //
 // Such a member applies hours of writes in seconds, while the compactor works at its usual pace. The file would grow by
-// nearly all that the member has missed, and could exceed a quota that its peers are far from. So apply takes no further
-// batch until the compactions that it has passed are committed, which lets new records reuse their pages.
+// nearly all that the member has missed, and could exceed a quota that its peers are far from. So apply takes no
+// further batch until the compactions that it has passed are committed, which lets new records reuse their pages.
 //
 // Only missed entries count. A member that keeps up never waits, however long a compaction takes.
 type backlog struct {

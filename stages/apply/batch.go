@@ -49,7 +49,8 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 			ack.Responses = append(ack.Responses, b.Responses...)
 		}
 	}
-	// The quorum had room for missed entries. If the file is still too large afterwards, the next write raises the alarm.
+	// The quorum had room for missed entries. If the file is still too large afterwards, the next write raises the
+	// alarm.
 	o.raiseNoSpace = o.raiseNoSpace && !batches[len(batches)-1].(Batch).Missed
 	s.publish()
 	if err := s.send(ctx); err != nil {

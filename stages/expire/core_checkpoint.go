@@ -2,20 +2,21 @@ package expire
 
 import "math"
 
-// Each election starts a lease's TTL again, so frequent elections would keep an abandoned lease alive. The first election
-// after a lease's last renewal therefore sets a limit, nine fifths of the TTL later, and no later election extends the
-// lease beyond it. A lease that its leader has granted or renewed has no limit, so a stable cluster writes nothing.
+// Each election starts a lease's TTL again, so frequent elections would keep an abandoned lease alive. The first
+// election after a lease's last renewal therefore sets a limit, nine fifths of the TTL later, and no later election
+// extends the lease beyond it. A lease that its leader has granted or renewed has no limit, so a stable cluster writes
+// nothing.
 //
-// A checkpoint records the time until the limit. Followers count it down while they have a leader, so that one checkpoint
-// for each term is enough. It is repeated at doubling intervals only for members that restart.
+// A checkpoint records the time until the limit. Followers count it down while they have a leader, so that one
+// checkpoint for each term is enough. It is repeated at doubling intervals only for members that restart.
 //
 // A renewal takes the checkpoint back. While more than a TTL is left until the limit, no successor could end the lease
 // early, so the response does not wait for that commit. A later renewal waits; see spare.
 //
-// etcd takes checkpoints back only with its feature gate. Without the gate it would renew the lease to the recorded time
-// for ever, while it tells the client the whole TTL. Default checkpoints must survive a rollback, so they are stamped: a
-// negative number that holds the seconds and the leader's term. etcd and older releases store such a number, but use only
-// positive ones.
+// etcd takes checkpoints back only with its feature gate. Without the gate it would renew the lease to the recorded
+// time for ever, while it tells the client the whole TTL. Default checkpoints must survive a rollback, so they are
+// stamped: a negative number that holds the seconds and the leader's term. etcd and older releases store such a number,
+// but use only positive ones.
 //
 // Those programs can therefore renew a lease and leave its stamped checkpoint behind. A new leader trusts the stamped
 // checkpoints only if one of them is from the preceding term, which shows that its leader has maintained them all. It
@@ -130,8 +131,8 @@ func (c *core) takeBack(l *lease) {
 	}
 }
 
-// spare counts a lease whose renewal has to wait. After a few of those, it takes back the stamps of all leases with up to
-// twice that TTL: one client may renew thousands in turn, and would lose most of them if each took a commit.
+// spare counts a lease whose renewal has to wait. After a few of those, it takes back the stamps of all leases with up
+// to twice that TTL: one client may renew thousands in turn, and would lose most of them if each took a commit.
 func (c *core) spare(l *lease) {
 	c.lateRenewals++
 	if c.checkpoint || c.lateRenewals <= lateRenewalsMax || l.ttl <= c.spareTTL {

@@ -207,7 +207,8 @@ func TestLongLeaseEndsHoweverOftenLeadersChange(t *testing.T) {
 	}
 }
 
-// A client that renews within four fifths of the TTL keeps its lease although one renewal fails in an election, as on etcd.
+// A client that renews within four fifths of the TTL keeps its lease although one renewal fails in an election, as on
+// etcd.
 func TestLeaseSurvivesARenewalThatAnElectionHasCost(t *testing.T) {
 	m := newLeaders(t, 1, 600)
 	m.renew(1)

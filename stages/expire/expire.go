@@ -49,9 +49,9 @@ type Config struct {
 	// CheckpointInterval (0 means 5m) is recorded once per interval.
 	Checkpoint         bool
 	CheckpointInterval time.Duration
-	// DefaultCheckpoints applies without Checkpoint. After an election, it records the leases of 20 s or more that are not
-	// renewed, at least once per CheckpointInterval, in a form that is safe across a rollback. They pause while Mixed,
-	// which may be nil, reports a voter that runs etcd.
+	// DefaultCheckpoints applies without Checkpoint. After an election, it records the leases of 20 s or more that are
+	// not renewed, at least once per CheckpointInterval, in a form that is safe across a rollback. They pause while
+	// Mixed, which may be nil, reports a voter that runs etcd.
 	DefaultCheckpoints bool
 	Mixed              func() bool
 

@@ -104,8 +104,8 @@ func (c *core) contradicts(m *raftpb.Message) bool {
 	return err == nil && own != term
 }
 
-// challenge asks the leader for a read index, which must be at least lowest. It asks once per tick, whose time makes the
-// context unique: older versions of Raft confuse equal ones.
+// challenge asks the leader for a read index, which must be at least lowest. It asks once per tick, whose time makes
+// the context unique: older versions of Raft confuse equal ones.
 func (c *core) challenge(leader, lowest uint64) {
 	if c.challengedAt == c.lastTick {
 		return

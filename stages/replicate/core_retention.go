@@ -29,8 +29,8 @@ const (
 	returnElections = 10
 )
 
-// watchOutage is called once per tick. An outage lasts while some voter is down, and until it has had time to show where
-// its log ends.
+// watchOutage is called once per tick. An outage lasts while some voter is down, and until it has had time to show
+// where its log ends.
 func (c *core) watchOutage() {
 	c.outageTicks = max(c.outageTicks-1, 0)
 	if c.set.Retention.VoterDown {
@@ -56,7 +56,8 @@ func (c *core) trimPast() {
 }
 
 // lackedByFollowers returns the first entry of the log that a follower lacks, as far as the leader knows. It
-// leaves out those that have been silent for more than silentTicks. A follower lacks the entries after its snapshot too.
+// leaves out those that have been silent for more than silentTicks. A follower lacks the entries after its snapshot
+// too.
 func (c *core) lackedByFollowers(silentTicks int) uint64 {
 	first, floor := uint64(math.MaxUint64), c.log.past.index
 	if !c.standing.Leading {

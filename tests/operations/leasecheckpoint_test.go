@@ -27,8 +27,8 @@ func secondsLeft(t *testing.T, client *clientv3.Client, id clientv3.LeaseID) (le
 	return left
 }
 
-// agedLease returns a lease that three elections have kept alive for longer than its TTL. By default, less than its TTL is
-// then left until its limit.
+// agedLease returns a lease that three elections have kept alive for longer than its TTL. By default, less than its TTL
+// is then left until its limit.
 func agedLease(t *testing.T, client *clientv3.Client, elect func()) clientv3.LeaseID {
 	t.Helper()
 	lease, err := client.Grant(bounded(t), checkpointedTTL)

@@ -1,9 +1,11 @@
-// Package compare checks that a restarted member has the same history as its peers, before it serves linearizable calls.
+// Package compare checks that a restarted member has the same history as its peers, before it serves linearizable
+// calls.
 //
 // If the members go back to copies of their directories from different moments, the same index and term can hold
 // different entries, which Raft cannot detect. Every start publishes the member's attributes through the log, and every
 // member takes a fingerprint of its state at that entry. The starting member compares its own with those of its peers,
-// together with the sum of the checksums of all readable records. That sum comes from the key index, so no file is read.
+// together with the sum of the checksums of all readable records. That sum comes from the key index, so no file is
+// read.
 //
 // The outcome of a round is one of these:
 //

@@ -102,7 +102,8 @@ func run(t *testing.T, s scenarios.TestScenario) {
 		}
 		if s.Failpoint == failpoint.BlackholeUntilSnapshot {
 			// The fault only mutes the streams on which a follower responds. etcd never gives them up. Sluice does
-			// after this timeout. The follower falls behind only after 512 appends, which can take minutes on busy cores.
+			// after this timeout. The follower falls behind only after 512 appends, which can take minutes on busy
+			// cores.
 			s.Cluster.EnvVars["ETCD_RAFT_READ_TIMEOUT"] = "5m"
 		}
 		s.Cluster.Logger = zaptest.NewLogger(t)
