@@ -15,8 +15,8 @@ import (
 // A new member would get all data.
 func unconfinedMethods() []string {
 	methods := []string{
-		pb.Maintenance_Snapshot_FullMethodName, pb.Maintenance_Hash_FullMethodName, pb.Maintenance_HashKV_FullMethodName,
-		pb.Lease_LeaseLeases_FullMethodName,
+		pb.Maintenance_Snapshot_FullMethodName, pb.Maintenance_Hash_FullMethodName,
+		pb.Maintenance_HashKV_FullMethodName, pb.Lease_LeaseLeases_FullMethodName,
 	}
 	allowed := []string{"Authenticate", "AuthStatus", "MemberList"}
 	for _, service := range []*grpc.ServiceDesc{&pb.Auth_ServiceDesc, &pb.Cluster_ServiceDesc} {

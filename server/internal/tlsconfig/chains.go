@@ -55,6 +55,9 @@ func (r revocations) findAbove(path, trusted []*x509.Certificate) (revoked *x509
 		if !bytes.Equal(issuer.RawSubject, ca.RawIssuer) || slices.ContainsFunc(path, issuer.Equal) {
 			continue
 		}
+		if ca.CheckSignatureFrom(issuer) != nil { // a revoked CA and its replacement can have the same name
+			continue
+		}
 		revoked = r.findAbove(append(slices.Clip(path), issuer), trusted)
 		if revoked == nil {
 			break

@@ -65,7 +65,7 @@ func (s *SimpleTokens) shard(token string) *tokenShard {
 	return &s.shards[maphash.String(s.seed, token)%tokenShards]
 }
 
-// Issue returns prefix and index joined by a dot, as every member does for the same entry.
+// Issue returns prefix and index joined by a dot, as every Sluice member does for the same entry.
 func (s *SimpleTokens) Issue(name string, _ uint64, prefix string, index uint64) (string, error) {
 	return s.issue(name, prefix, index, 0), nil
 }

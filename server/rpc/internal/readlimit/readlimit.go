@@ -1,7 +1,8 @@
 // Package readlimit delays the reads that match a rule with read-bytes-per-second.
 //
-// A rule is a token bucket that holds one second's worth of bytes. A read is charged once, and not at all if it gives
-// up. So that a small read never waits for a large one, each class of size has a bucket and a queue of its own.
+// A rule is a token bucket that holds one second's worth of bytes. A read that gives up is mostly refunded. So that
+// a small read never waits for a large one, each class of size has a bucket and a queue of its own. A read also counts
+// against the larger classes, and twice against its own while one of those is in debt.
 package readlimit
 
 import (
@@ -140,8 +141,13 @@ func (l *Limiter) pay(ctx context.Context, r *rule, bytes int64) error {
 			return err
 		}
 	}
+	now, owed := time.Now(), false
 	for _, c := range larger {
-		c.bucket.ReserveN(time.Now(), tokens(bytes))
+		owed = owed || c.bucket.TokensAt(now) < 0
+		c.bucket.ReserveN(now, tokens(bytes))
+	}
+	if owed { // at its full rate, this class would leave nothing for the larger reads
+		own.bucket.ReserveN(now, tokens(bytes))
 	}
 	return nil
 }

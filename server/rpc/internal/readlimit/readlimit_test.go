@@ -184,3 +184,33 @@ func TestReadsOfAllSizesShareOneRate(t *testing.T) {
 		}
 	})
 }
+
+func TestBusySmallReadersStarveNoLargerOne(t *testing.T) {
+	const bytesPerSecond, duration = 1 << 20, 2 * time.Minute
+	for _, sizes := range [][]int64{{15_000}, {15_000, 500_000}, {15_000, 100_000, 500_000}} {
+		bubble.Test(t, func(t *testing.T) {
+			l, _ := limiter(ofUser("app", bytesPerSecond))
+			var total atomic.Int64
+			var readers sync.WaitGroup
+			end := time.Now().Add(duration)
+			for _, size := range sizes {
+				readers.Go(func() {
+					for time.Now().Before(end) {
+						ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+						waited, err := read(ctx, l, "app", size)
+						cancel()
+						if err != nil || waited > 3*time.Second {
+							t.Errorf("of %v, a read of %d bytes waited %v: %v", sizes, size, waited, err)
+							return
+						}
+						total.Add(size)
+					}
+				})
+			}
+			readers.Wait()
+			if share := float64(total.Load()) / (bytesPerSecond * duration.Seconds()); share < 0.9 || share > 1.05 {
+				t.Errorf("reads of %v got %.2f of the rate", sizes, share)
+			}
+		})
+	}
+}
