@@ -270,7 +270,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests, Pacer: m.pacing.Pacer,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost, Marked: edges.marked,
 		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.logSpace.CheckpointWanted,
-		CheckpointsConfirmed: true, Applied: edges.applied,
+		CheckpointsConfirmed: true, Applied: edges.applied, Stopping: m.stopping,
 	})
 	return err
 }

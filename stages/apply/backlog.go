@@ -2,8 +2,14 @@ package apply
 
 import "sync/atomic"
 
-// backlogShare is the part of the database file by which missed entries may run ahead of a compaction.
-const backlogShare = 16
+const (
+	// backlogShare is the part of the database file by which missed entries may run ahead of a compaction.
+	backlogShare = 16
+	// backlogBytesMin lets the replay after a crash pass even at the quota.
+	backlogBytesMin = 512 << 10
+	// queuedBytesMax is about the most by which the entries that a follower has received can grow its file.
+	queuedBytesMax = 256 << 20
+)
 
 // backlog keeps a member that catches up from outrunning its compactions.
 //
@@ -17,14 +23,16 @@ type backlog struct {
 	waiting atomic.Bool // apply writes, and the compactor reads
 }
 
-// noteMissed accounts for applied batches, after their compactions were handed to the compactor.
-func (s *Stage) noteMissed(batches []Message) {
+// noteMissed accounts for applied batches, after their compactions were handed to the compactor. The database already
+// had the entries before first.
+func (s *Stage) noteMissed(batches []Message, first uint64) {
 	if !s.compacting && len(s.finished) == 0 {
 		return
 	}
 	for _, m := range batches {
-		if b := m.(Batch); b.Missed {
-			for _, e := range b.Entries {
+		b := m.(Batch)
+		for _, e := range b.Entries {
+			if b.Missed && e.GetIndex() >= first {
 				s.backlog.bytes += int64(len(e.Data)) + putOverhead
 			}
 		}
@@ -34,7 +42,23 @@ func (s *Stage) noteMissed(batches []Message) {
 	if quota := s.cfg.QuotaBytes; quota > 0 {
 		allowed = min(allowed, max(quota-total, 0)/4)
 	}
-	s.backlog.waiting.Store(s.backlog.bytes > allowed)
+	s.backlog.waiting.Store(s.backlog.bytes > max(allowed, backlogBytesMin))
+}
+
+// awaitsCompaction reports whether apply must take no further batch. A member that leads or is stopping receives no
+// more missed entries, so it waits only if those that it has might not fit the quota.
+func (s *Stage) awaitsCompaction() bool {
+	if !s.backlog.waiting.Load() {
+		return false
+	}
+	total, _ := s.cfg.Backend.Size()
+	tight := s.cfg.QuotaBytes > 0 && s.cfg.QuotaBytes-total < queuedBytesMax
+	select {
+	case <-s.cfg.Stopping:
+		return tight
+	default:
+		return tight || s.cfg.LeaderTerm() == 0
+	}
 }
 
 // clear lets apply go on, once every compaction is committed.

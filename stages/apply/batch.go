@@ -22,7 +22,7 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 	ack := Ack{Batches: len(batches)}
 	s.reclaim()
 	stamp := tracing.Stamp{In: in, Depth: int32(depth), First: s.core.index + 1}
-	now := in
+	now, first := in, stamp.First
 	for _, m := range batches {
 		b := m.(Batch)
 		for i, e := range b.Entries {
@@ -65,7 +65,7 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 	s.cfg.Meter.Record(stamp)
 	s.logBytes += stamp.Bytes
 	s.nextCompaction()
-	s.noteMissed(batches)
+	s.noteMissed(batches, first)
 	return s.afterBatch(ctx)
 }
 

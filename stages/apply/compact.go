@@ -131,7 +131,7 @@ func (s *Stage) compact(ctx context.Context, job compaction, r *rewrites) error 
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if err := s.pause(ctx, s.cfg.CompactionPause); err != nil {
+		if err := s.rest(ctx, s.cfg.CompactionPause); err != nil {
 			return err
 		}
 	}
@@ -191,7 +191,7 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction, r *rewrites) (don
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
 			served := min(waited, s.cfg.CompactionPause)
 			took, waited = 0, waited-served
-			if err := s.pause(ctx, s.cfg.CompactionPause-served); err != nil {
+			if err := s.rest(ctx, s.cfg.CompactionPause-served); err != nil {
 				return false, err
 			}
 		}
@@ -316,11 +316,16 @@ func (s *Stage) await(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// pause lets others have the disk and the applier for d, unless the applier waits for the compactor.
-func (s *Stage) pause(ctx context.Context, d time.Duration) error {
+// rest is the compactor's pause. It takes none while apply waits for it.
+func (s *Stage) rest(ctx context.Context, d time.Duration) error {
 	if s.backlog.waiting.Load() {
 		return nil
 	}
+	return s.pause(ctx, d)
+}
+
+// pause lets others have the disk and the applier for d.
+func (s *Stage) pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-s.cfg.Clock.After(d):
 		return nil

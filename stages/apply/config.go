@@ -50,6 +50,8 @@ type Config struct {
 	// LeaderTerm returns the term in which this member leads now, 0 while it does not. Replicate publishes
 	// it before the first entry of that term can be committed.
 	LeaderTerm func() uint64
+	// Stopping is closed when the member begins to stop. It may be nil.
+	Stopping <-chan struct{}
 	// Awaited reports whether a client of this member waits for the result of a request. If not, the response of
 	// a transaction or delete is not built. Nil means always.
 	Awaited func(id uint64) bool

@@ -27,7 +27,7 @@ func (s *Stage) Begin(ctx context.Context) error { return s.announce(ctx, false)
 func (s *Stage) Signal(in Input) <-chan struct{} {
 	switch in {
 	case InputLog:
-		if s.backlog.waiting.Load() {
+		if s.awaitsCompaction() {
 			return nil
 		}
 		return s.cfg.Log.Ready()

@@ -6,10 +6,10 @@
 //   - Emits: lease IDs to revoke and checkpoints of remaining TTLs, to propose's system lane; TTL responses.
 //   - Invariants: no lease is revoked before its TTL has passed since its last renewal, by this member's monotonic
 //     clock less pauses of the process (core_clock.go). A lease stays due until Revoked comes back. While replicate's
-//     last tick is stale, no renewal is acknowledged, nothing is revoked and no TTL is reported until a read barrier confirms the
-//     leadership. Once a lease is due, its renewals wait for its end. A renewal gets its response only when no earlier
-//     checkpoint can end the lease within its TTL. A change of leader lengthens leases. Neither it nor a renewal shortens
-//     one, because the previous leader, which may not know of the change yet, has renewed them too.
+//     last tick is stale, no renewal is acknowledged, nothing is revoked and no TTL is reported until a read barrier
+//     confirms the leadership. Once a lease is due, its renewals wait for its end. A renewal gets its response only
+//     when no earlier checkpoint can end the lease within its TTL. A change of leader lengthens leases. Neither it nor
+//     a renewal shortens one, because the previous leader, which may not know of the change yet, has renewed them too.
 //   - When full: senders wait; the stage itself never waits. A revocation that its receiver refuses stays due, and is
 //     sent again at the next Tick. One that does not come back is sent again after the request timeout.
 //   - Restart: holds nothing durable; rebuilt from the lease list that apply sends first.

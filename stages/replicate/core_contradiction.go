@@ -19,11 +19,11 @@ import (
 // stops. A stray leader commits nothing, and the other members elect a new one.
 
 // ErrContradicted stops a member whose committed entries are not those of its cluster.
-var ErrContradicted error = raftPanic{"this member's log contradicts the cluster's, as when the members have gone " +
-	"back to copies of different moments"}
+var ErrContradicted error = raftPanic{"this member's log contradicts the cluster's"}
 
-// challengePrefix begins the context of such a read request. The lowest index that would be consistent follows. The
-// response thus needs no state, and is valid however late it arrives.
+// challengePrefix begins the context of such a read request. The challenged leader's term follows, and the lowest index
+// that would be consistent, so the response needs no state. A response from another term is no evidence: the challenged
+// leader has been replaced, and has forwarded the request to its successor.
 const challengePrefix = "contradiction"
 
 // screen reports whether m may be stepped. It panics with ErrContradicted.
@@ -43,8 +43,9 @@ func (c *core) screen(m *raftpb.Message) bool {
 		if isDenial(m) {
 			return true
 		}
-		lowest, challenged := bytes.CutPrefix(m.Entries[0].GetData(), []byte(challengePrefix))
-		if challenged && len(lowest) >= 8 && m.GetIndex() < binary.BigEndian.Uint64(lowest) {
+		asked, challenged := bytes.CutPrefix(m.Entries[0].GetData(), []byte(challengePrefix))
+		if challenged && len(asked) >= 16 && term == binary.BigEndian.Uint64(asked) &&
+			m.GetIndex() < binary.BigEndian.Uint64(asked[8:]) {
 			panic(ErrContradicted)
 		}
 		return !challenged
@@ -63,7 +64,7 @@ func (c *core) screenLeader(m *raftpb.Message) bool {
 			c.set.ID, from, term, c.commit)
 	}
 	if since, contradicted := c.contradicted[from]; contradicted && since == term {
-		c.challenge(from, math.MaxUint64)
+		c.challenge(from, term, math.MaxUint64)
 		return false
 	}
 	if m.GetType() != raftpb.MsgApp || c.unconfirmedCommit == 0 {
@@ -74,7 +75,7 @@ func (c *core) screenLeader(m *raftpb.Message) bool {
 	} else if term == c.standing.CommittedTerm {
 		// A second leader of the same term has the same terms in its log, but may have committed less. The message may
 		// also be from before this member's restart, or a probe without a commit index.
-		c.challenge(from, c.unconfirmedCommit)
+		c.challenge(from, term, c.unconfirmedCommit)
 		return m.GetCommit() == 0
 	}
 	return true
@@ -106,12 +107,13 @@ func (c *core) contradicts(m *raftpb.Message) bool {
 
 // challenge asks the leader for a read index, which must be at least lowest. It asks once per tick, whose time makes
 // the context unique: older versions of Raft confuse equal ones.
-func (c *core) challenge(leader, lowest uint64) {
+func (c *core) challenge(leader, term, lowest uint64) {
 	if c.challengedAt == c.lastTick {
 		return
 	}
 	c.challengedAt = c.lastTick
-	context := binary.BigEndian.AppendUint64([]byte(challengePrefix), lowest)
+	context := binary.BigEndian.AppendUint64([]byte(challengePrefix), term)
+	context = binary.BigEndian.AppendUint64(context, lowest)
 	context = binary.BigEndian.AppendUint64(context, uint64(c.lastTick)^c.set.ID)
 	c.send(&raftpb.Message{
 		Type: raftpb.MsgReadIndex.Enum(), From: new(c.set.ID), To: new(leader),

@@ -105,3 +105,31 @@ func returnUnderQuota(t *testing.T, c *cluster, valueBytes int, stopped bool) {
 	}
 	testkit.Check(t, c.sameHashes())
 }
+
+// Raft delivers the entries since the last snapshot again. They write nothing, so they must not wait for the
+// compaction.
+func TestRestartDuringACompactionDoesNotWaitForIt(t *testing.T) {
+	dir, p := t.TempDir(), quietPlan()
+	p.members = 1
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, dir, p)
+		defer c.close()
+		m := c.all()[0]
+		m.cfg.CompactionRecordsMax, m.cfg.CompactionPause = 1, time.Minute
+		c.up()
+		w := &overwriter{t: t, client: c.client(m), keys: 4, value: strings.Repeat("v", 100_000), compactBytes: 1 << 30}
+		defer w.client.Close()
+		w.write(6 << 20)
+		got, err := w.client.Get(t.Context(), "k")
+		testkit.Check(t, err)
+		_, err = w.client.Compact(t.Context(), got.Header.Revision)
+		testkit.Check(t, err)
+		c.stop(m)
+		c.up()
+		testkit.Check(t, c.err)
+		wait.Advance(5 * time.Second)
+		if _, inUse, _ := m.process().DBSize(); inUse < 5<<20 {
+			t.Errorf("only %d bytes are in use: the compaction has ended before the member served", inUse)
+		}
+	})
+}

@@ -169,7 +169,7 @@ func (w *Worker) round(ctx context.Context) (ended bool) {
 			w.env.Log.Info("this member has the same history as a majority", zap.Uint64("index", own.Index),
 				zap.Duration("took", time.Since(began)))
 		}
-		if w.inDispute() {
+		if w.inDispute() && !w.cfg.Damaged() {
 			if err := w.cfg.Fence.Lift("a majority has the same history"); err != nil {
 				w.env.Log.Error("cannot lift the fence; retrying", zap.Error(err))
 				return false

@@ -113,7 +113,8 @@ func (d Directory) IfRolledBack(stage loop, current func() uint64) loop {
 		if errors.Is(err, replicate.ErrContradicted) {
 			return d.retire(ErrContradicted, err, 0)
 		}
-		if err != nil && d.AppliedTerm > 1 && strings.Contains(err.Error(), "Was the raft log corrupted, truncated, or lost?") {
+		truncated := err != nil && strings.Contains(err.Error(), "Was the raft log corrupted, truncated, or lost?")
+		if truncated && d.AppliedTerm > 1 {
 			return d.retire(ErrRolledBack, err, current())
 		}
 		return err
