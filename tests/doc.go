@@ -38,6 +38,7 @@
 //	go test ./tests/operations -run NoSurvivorJoins -loss-seed 1 -loss-seeds 100 -parallel 4 -timeout 1h
 //	go test ./tests/operations -run RevisionNamesOneState -recovery-seed 1 -recovery-seeds 100 -parallel 4 -timeout 1h
 //	go test ./tests/simulation -seed 1 -seeds 1000 -timeout 12h
+//	go test ./tests/simulation -run LoopKeeps -renewed-leases 10000 -elections 20 -timeout 1h
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h  # longer runs outgrow the checker
 //	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h      # beside etcd 3.6 and 3.7
 //	go test ./tests/chaos -run LeasesEndOnTime -lease-rounds 200 -seed 0 -timeout 1h

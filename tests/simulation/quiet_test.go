@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"sluice/stages/replicate/peer"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/simnet"
@@ -43,4 +45,11 @@ func startQuiet(t *testing.T, dir string, p plan) *cluster {
 func (c *cluster) follower() *member {
 	all, leader := c.all(), c.leader()
 	return all[slices.IndexFunc(all, func(m *member) bool { return m != leader && m.process() != nil })]
+}
+
+// clientOf returns a client of m that is closed when the test ends.
+func (c *cluster) clientOf(m *member) *clientv3.Client {
+	client := c.client(m)
+	c.t.Cleanup(func() { _ = client.Close() })
+	return client
 }

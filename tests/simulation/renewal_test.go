@@ -23,7 +23,7 @@ import (
 
 var (
 	renewedFlag   = flag.Int("renewed-leases", 2500, "leases in TestLoopKeepsItsLeasesThroughElections")
-	electionsFlag = flag.Int("elections", 2, "elections in that test; from 20 on, it also requires an abandoned lease to end")
+	electionsFlag = flag.Int("elections", 2, "elections in that test; with 20, an abandoned lease must end")
 )
 
 const (
@@ -64,8 +64,7 @@ func renewThroughElections(t *testing.T, c *cluster, h habit) {
 	clients := map[*member]*clientv3.Client{}
 	for _, m := range c.all() {
 		m.disk.delay(commitLatency)
-		clients[m] = c.client(m)
-		defer clients[m].Close()
+		clients[m] = c.clientOf(m)
 	}
 	ids := grantLeases(t, clients[c.leader()], *renewedFlag, renewedTTL)
 	abandoned := grantLeases(t, clients[c.leader()], 1, abandonedTTL)[0]
@@ -137,8 +136,7 @@ func TestLateRenewalsOnAStreamShareTheirCommits(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			c := startQuiet(t, dir, p)
 			defer c.close()
-			client := c.client(c.leader()) // a follower after the transfer
-			defer client.Close()
+			client := c.clientOf(c.leader()) // a follower after the transfer
 			ids := grantLeases(t, client, 1000, renewedTTL)
 			testkit.Check(t, c.leader().process().MoveLeader(t.Context(), c.follower().id()))
 			wait.Advance(renewedTTL * 9 / 10)

@@ -65,10 +65,9 @@ func returnUnderQuota(t *testing.T, c *cluster, valueBytes int, stopped bool) {
 	const dataBytes = 4 << 20
 	leader, absent := c.leader(), c.follower()
 	w := &overwriter{
-		t: t, client: c.client(leader), keys: dataBytes / (valueBytes + 20), value: strings.Repeat("v", valueBytes),
+		t: t, client: c.clientOf(leader), keys: dataBytes / (valueBytes + 20), value: strings.Repeat("v", valueBytes),
 		compactBytes: dataBytes / 2,
 	}
-	defer w.client.Close()
 	w.write(2 * dataBytes)
 	c.stop(absent)
 	peerBytes, _, _ := leader.process().DBSize()
@@ -90,8 +89,7 @@ func returnUnderQuota(t *testing.T, c *cluster, valueBytes int, stopped bool) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	through := c.client(absent)
-	defer through.Close()
+	through := c.clientOf(absent)
 	_, err := through.Put(ctx, "k", "v")
 	testkit.Check(t, err)
 
@@ -117,8 +115,7 @@ func TestRestartDuringACompactionDoesNotWaitForIt(t *testing.T) {
 		m := c.all()[0]
 		m.cfg.CompactionRecordsMax, m.cfg.CompactionPause = 1, time.Minute
 		c.up()
-		w := &overwriter{t: t, client: c.client(m), keys: 4, value: strings.Repeat("v", 100_000), compactBytes: 1 << 30}
-		defer w.client.Close()
+		w := &overwriter{t: t, client: c.clientOf(m), keys: 4, value: strings.Repeat("v", 100_000), compactBytes: 1 << 30}
 		w.write(6 << 20)
 		got, err := w.client.Get(t.Context(), "k")
 		testkit.Check(t, err)
