@@ -93,7 +93,7 @@ func (s *queueScene) waitAtFollower(ctx context.Context) (ended func()) {
 func queued(ctx context.Context, client *clientv3.Client, lease int64) (err error) {
 	for _, service := range queueServices {
 		key := fmt.Sprintf("%s/%x", service.name, lease)
-		r, failure := client.Get(ctx, key)
+		r, failure := client.Get(ctx, key, clientv3.WithRange(key+".")) // with or without a suffix
 		if failure == nil && r.Count == 0 {
 			failure = fmt.Errorf("%s is missing", key)
 		}
