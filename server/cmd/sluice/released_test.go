@@ -37,6 +37,8 @@ func flagsWithValues(help string) (args []string) {
 				value = "batch-apply=1"
 			case name == "trace-headers":
 				value = "a=b"
+			case name == "cors":
+				value = "https://app.example:443"
 			case name == "skip":
 				value = "join"
 			case name == "to-time":
@@ -45,7 +47,7 @@ func flagsWithValues(help string) (args []string) {
 				value = strings.Trim(value, "'")
 			case kind == "":
 				value = "true"
-			case kind == "DURATION" || kind == "TIME" || name == "slow-disk":
+			case kind == "DURATION" || kind == "TIME" || kind == "P99" || name == "slow-disk":
 				value = "1s"
 			case name == "o" || name == "write-out":
 				value = "json"
