@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,9 @@ import (
 // besideRelease returns a cluster whose second member runs release. The others have its default for a shared setting.
 func besideRelease(t *testing.T, release string) *process.Cluster {
 	c := newCluster(t, []string{testkit.Sluice(t), release, testkit.Sluice(t)})
+	if all := need.Releases(t); slices.Index(all, release) >= slices.Index(all, need.Release(t, "0.11.0")) {
+		return c
+	}
 	for _, d := range []*process.Daemon{c.Members[0], c.Members[2]} {
 		d.Extra = append(d.Extra, "--auth-recheck-watches=false")
 	}
