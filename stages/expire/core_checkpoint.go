@@ -15,8 +15,8 @@ import "math"
 //
 // etcd takes checkpoints back only with its feature gate. Without the gate it would renew the lease to the recorded
 // time for ever, while it tells the client the whole TTL. Default checkpoints must survive a rollback, so they are
-// stamped: a negative number that holds the seconds and the leader's term. etcd and older releases store such a number,
-// but use only positive ones.
+// stamped: a negative number that holds the seconds and the leader's term. etcd and releases before 0.11.0 store such a
+// number, but use only positive ones.
 //
 // Those programs can therefore renew a lease and leave its stamped checkpoint behind. A new leader trusts the stamped
 // checkpoints only if one of them is from the preceding term, which shows that its leader has maintained them all. It
