@@ -131,6 +131,8 @@ type Config struct {
 	// TrailBytes is what is kept for it of each kind of stamp; 0: tracing's default.
 	TrailBytes int
 	Disk       wal.FS // of the log and the snapshot files; nil is the real one
+	// Clock is the monotonic time of replicate, apply and expire; nil is tracing.Clock.
+	Clock func() int64
 
 	Conditions *condition.Set // takes what an operator must hear about; nil discards
 
@@ -209,6 +211,9 @@ func (c Config) withDefaults() Config {
 	c.Resolver = cmp.Or[bootstrap.Resolver](c.Resolver, bootstrap.SystemResolver{})
 	if c.Audit == nil {
 		c.Audit = func(string, uint64) {}
+	}
+	if c.Clock == nil {
+		c.Clock = tracing.Clock
 	}
 	if c.Metrics == nil {
 		c.Metrics = metrics.New(false)

@@ -136,11 +136,11 @@ type meters struct {
 	propose, replicate, persist, apply, backend, watch, expire *tracing.Stage
 }
 
-func newMeters(trailBytes int) meters {
+func newMeters(trailBytes int, clock func() int64) meters {
 	t := tracing.NewTrails(trailBytes)
 	all := tracing.NewStage("propose", nil) // what clients write passes through it
 	return meters{
-		clock: tracing.Clock, trails: t, requests: courtesy.Watch(all.Meter().Batches),
+		clock: clock, trails: t, requests: courtesy.Watch(all.Meter().Batches),
 		propose: all, replicate: tracing.NewStage("replicate", t.Append),
 		persist: tracing.NewStage("persist", t.Persist), apply: tracing.NewStage("apply", t.Apply),
 		backend: tracing.NewStage("backend", t.Flush), watch: tracing.NewStage("watch", t.Watch),
@@ -270,7 +270,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests, Pacer: m.pacing.Pacer,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost, Marked: edges.marked,
 		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.logSpace.CheckpointWanted,
-		CheckpointsConfirmed: true, Applied: edges.applied, Stopping: m.stopping,
+		CheckpointsConfirmed: true, Applied: edges.applied, Stopping: m.stopping, Now: m.cfg.Clock,
 	})
 	return err
 }

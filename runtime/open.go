@@ -106,7 +106,8 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	cfg = cfg.withDefaults()
 	m := &Member{
-		cfg: cfg, log: cfg.Logger, meters: newMeters(cfg.TrailBytes), tokens: cfg.tokens(), started: time.Now(),
+		cfg: cfg, log: cfg.Logger, meters: newMeters(cfg.TrailBytes, cfg.Clock), tokens: cfg.tokens(),
+		started: time.Now(),
 		volumes: cfg.newVolumes(), applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
 		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
 		stored: storedIndex{newAppliedIndex()},

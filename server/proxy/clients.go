@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
+	"sluice/internal/sockets"
 	"sluice/server/config"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/transport"
@@ -103,10 +104,10 @@ func (c *clients) tls(files *tlsconfig.Set, host Host, log *zap.Logger) (*tls.Co
 
 // bind opens the addresses. monitor is nil if no flag asks for it.
 func (c *clients) bind(
-	ctx context.Context, secure *tls.Config, log *zap.Logger,
+	ctx context.Context, network sockets.Network, secure *tls.Config, log *zap.Logger,
 ) (l *listener, monitor net.Listener, err error) {
 	rejected := transport.LogRejected(log, "client")
-	raw, err := new(net.ListenConfig).Listen(ctx, "tcp", c.listen)
+	raw, err := sockets.OrSystem(network).Listen(ctx, new(net.ListenConfig), "tcp", c.listen)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -114,7 +115,7 @@ func (c *clients) bind(
 	if c.monitor != "" {
 		urls, err := config.ParseURLs([]string{c.monitor})
 		if err == nil {
-			monitor, err = transport.ListenConfig{TLS: secure, Rejected: rejected}.Bind(ctx, urls[0])
+			monitor, err = transport.ListenConfig{TLS: secure, Rejected: rejected, Network: network}.Bind(ctx, urls[0])
 		}
 		if err != nil {
 			raw.Close()

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
+	"sluice/internal/sockets"
 	"sluice/runtime/address"
 	"sluice/server/internal/subprogram"
 	"sluice/server/internal/tlsconfig"
@@ -29,6 +31,9 @@ type Host struct {
 	Certificate func(
 		dir string, hosts []string, now time.Time, valid time.Duration, log *zap.Logger,
 	) (cert, key string, err error)
+	// Network opens the listeners; nil is the system's. DialOptions are added to those of all gRPC connections.
+	Network     sockets.Network
+	DialOptions []grpc.DialOption
 }
 
 // options are what the flags say.
@@ -80,6 +85,22 @@ func Run(args []string, std logging.Streams, host Host) (code int, received os.S
 	}.Execute(args, std)
 }
 
+// Serve runs a proxy with the flags of the start command, until ctx ends. Unlike Run, it leaves signals alone.
+func Serve(ctx context.Context, flags []string, log *zap.Logger, host Host) error {
+	var o options
+	set := pflag.NewFlagSet(Verb, pflag.ContinueOnError)
+	o.addFlags(set)
+	if err := set.Parse(flags); err != nil {
+		return err
+	}
+	return o.run(subprogram.Session{Log: log, Wait: func(failed context.Context) {
+		select {
+		case <-ctx.Done():
+		case <-failed.Done():
+		}
+	}}, host)
+}
+
 func (o *options) check() error {
 	switch {
 	case o.prefix != "" && o.ttl < 1:
@@ -109,11 +130,11 @@ func (o *options) run(s subprogram.Session, host Host) error {
 	if err != nil {
 		return err
 	}
-	l, monitor, err := o.clients.bind(ctx, secure, s.Log)
+	l, monitor, err := o.clients.bind(ctx, host.Network, secure, s.Log)
 	if err != nil {
 		return err
 	}
-	p, web, err := o.connect(s.Log)
+	p, web, err := o.connect(s.Log, host.DialOptions)
 	if err != nil {
 		l.close()
 		if monitor != nil {
@@ -124,6 +145,7 @@ func (o *options) run(s subprogram.Session, host Host) error {
 	if o.advertise != "" {
 		web.self, err = clientv3.New(clientv3.Config{
 			Endpoints: []string{o.advertise}, TLS: o.clients.selfTLS(secure), Logger: s.Log.Named("self"),
+			DialOptions: host.DialOptions,
 		})
 		if err != nil {
 			s.Log.Warn("the advertised address is of no use to clients",
@@ -139,7 +161,7 @@ func (o *options) run(s subprogram.Session, host Host) error {
 }
 
 // connect makes the proxy and its pages.
-func (o *options) connect(log *zap.Logger) (*proxy, *pages, error) {
+func (o *options) connect(log *zap.Logger, extra []grpc.DialOption) (*proxy, *pages, error) {
 	targets, err := o.discovery.Targets(o.cluster.ca, log)
 	if err != nil {
 		return nil, nil, err
@@ -155,7 +177,9 @@ func (o *options) connect(log *zap.Logger) (*proxy, *pages, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	p, err := newProxy(o.settings, o.cluster.config(endpoints, secure, o.requestMax, log), log)
+	config := o.cluster.config(endpoints, secure, o.requestMax, log)
+	config.DialOptions = append(config.DialOptions, extra...)
+	p, err := newProxy(o.settings, config, log)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -91,7 +91,7 @@ func startProxy(t testing.TB, endpoint string, change func(*options)) (p *proxy,
 	if change != nil {
 		change(o)
 	}
-	p, web, err := o.connect(zap.NewNop())
+	p, web, err := o.connect(zap.NewNop(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,6 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/wire"
-	"sluice/tracing"
 )
 
 // Stage is the applier. New makes it, Run runs it; RunCompactor, RunFlusher and RunRecaller are its workers, which
@@ -237,7 +236,7 @@ func (s *Stage) announce(ctx context.Context, again bool) error {
 
 // takeLog works on all that replicate has sent. closed is the orderly end.
 func (s *Stage) takeLog(ctx context.Context) (closed bool, err error) {
-	in := tracing.Clock()
+	in := s.cfg.Now()
 	msgs, err := s.cfg.Log.TryReceive(s.inbox[:0])
 	if err != nil {
 		return true, nil

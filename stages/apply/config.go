@@ -30,7 +30,8 @@ type Clock interface {
 type Config struct {
 	Log     mailbox.Receiver[Message] // from replicate
 	Out     Out
-	Clock   Clock // nil: the real one
+	Clock   Clock        // nil: the real one
+	Now     func() int64 // monotonic nanoseconds, for the stamps of batches; nil is tracing.Clock
 	Logger  *zap.Logger
 	Meter   *tracing.Stage
 	Metrics Metrics
@@ -117,6 +118,9 @@ type Metrics struct {
 func (c Config) withDefaults() Config {
 	if c.Clock == nil {
 		c.Clock = realClock{}
+	}
+	if c.Now == nil {
+		c.Now = tracing.Clock
 	}
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()

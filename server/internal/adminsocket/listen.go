@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"sluice/internal/datadir"
+	"sluice/internal/sockets"
 )
 
 // pathMax is the longest path of a unix socket, without its final zero.
@@ -30,6 +31,8 @@ type Options struct {
 	NoLink  bool   // keep nothing beside the member directory, unless Path says so
 	// Unreferenced, if set, is told why nothing in the data directory leads to the socket, which works all the same.
 	Unreferenced func(error)
+	// Network opens the socket; nil is the system's.
+	Network sockets.Network
 }
 
 // Listen creates a socket that only its owner can open. It replaces a socket that no process listens on. Without a
@@ -62,12 +65,12 @@ func (o Options) listen(ctx context.Context, parents []string) (net.Listener, er
 	if o.NoLink {
 		return nil, fmt.Errorf("create the socket in a runtime directory: %w", err)
 	}
-	return bind(ctx, o.link())
+	return o.bind(ctx, o.link())
 }
 
 func (o Options) listenAtPath(ctx context.Context) (net.Listener, error) {
 	if filepath.Base(o.Path) == datadir.AdminLink && sameFile(filepath.Dir(o.Path), o.DataDir) {
-		return bind(ctx, o.Path)
+		return o.bind(ctx, o.Path)
 	}
 	path, err := filepath.Abs(o.Path)
 	if err != nil {
@@ -107,7 +110,7 @@ func removeIfType(path string, types fs.FileMode) error {
 }
 
 // bind listens on path, replacing a stale socket.
-func bind(ctx context.Context, path string) (net.Listener, error) {
+func (o Options) bind(ctx context.Context, path string) (net.Listener, error) {
 	if len(path) > pathMax {
 		return nil, fmt.Errorf("listen on %s: %w", path, errTooLong)
 	}
@@ -123,7 +126,7 @@ func bind(ctx context.Context, path string) (net.Listener, error) {
 	if err := removeIfType(path, fs.ModeSocket); err != nil {
 		return nil, err
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "unix", path)
+	l, err := sockets.OrSystem(o.Network).Listen(ctx, new(net.ListenConfig), "unix", path)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +139,7 @@ func bind(ctx context.Context, path string) (net.Listener, error) {
 // bindReferenced listens on path and refers to it from the data directory. It calls release when it fails or the
 // listener is closed.
 func (o Options) bindReferenced(ctx context.Context, path string, release func() error) (net.Listener, error) {
-	l, err := bind(ctx, path)
+	l, err := o.bind(ctx, path)
 	if err != nil {
 		return nil, errors.Join(err, release())
 	}

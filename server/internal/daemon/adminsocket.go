@@ -22,6 +22,7 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 	}
 	options := adminsocket.Options{
 		DataDir: d.cfg.DataDir, Path: d.cfg.AdminSocket, NoLink: !d.cfg.Bool("admin-socket-link"),
+		Network: d.machine.Network,
 		Unreferenced: func(err error) {
 			d.log.Warn("commands cannot find the admin socket by --data-dir; use --endpoints", zap.Error(err))
 		},

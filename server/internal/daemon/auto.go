@@ -16,7 +16,9 @@ func (d *Daemon) autoOptions() *join.Options {
 	}
 	timeout := dialExtra + d.cfg.Election
 	d.joining = &joining.Transport{
-		Client:  dial.New(dial.Config{TLSSource: d.dialTLS, Local: d.localAddr(), Timeout: timeout}),
+		Client: dial.New(dial.Config{
+			TLSSource: d.dialTLS, Local: d.localAddr(), Timeout: timeout, Network: d.machine.Network,
+		}),
 		Timeout: timeout, Listen: d.serveWhileEmpty,
 	}
 	return joining.Options(d.cfg, d.joining)

@@ -38,6 +38,7 @@ import (
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/traceloss"
 	"sluice/server/internal/transport"
+	"sluice/server/machine"
 	"sluice/server/rpc"
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
@@ -61,6 +62,7 @@ type Daemon struct {
 
 	// Set by Listen and Start.
 	cfg            *config.Config
+	machine        machine.Machine
 	log            *zap.Logger
 	metrics        *metrics.Metrics
 	tracer         *tracing.Tracer
@@ -114,7 +116,7 @@ type Daemon struct {
 }
 
 // Listen binds the peer, client and metrics URLs. The daemon takes ownership of cfg. The caller must follow up with
-// Start or Release. logDropped reports the number of dropped log lines.
+// Start or Release. logDropped reports the number of dropped log lines. ctx may carry a machine.Machine.
 func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped func() uint64) (*Daemon, error) {
 	ignoreUnusable(cfg)
 	logIgnored(log, cfg.Ignored)
@@ -123,7 +125,7 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 	d := &Daemon{
 		cfg: cfg, log: log, events: events, stopRecording: func() {}, metrics: metrics.New(cfg.Metrics == "extensive"),
 		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},
-		logDropped: logDropped,
+		logDropped: logDropped, machine: machine.FromContext(ctx),
 	}
 	d.metrics.SetLogDropped(logDropped)
 	d.LimitMemory(memory.Given(cfg.Number(memory.Setting)))

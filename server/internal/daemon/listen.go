@@ -53,6 +53,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 		Client: withoutCovered(c.ListenClientURLs), HTTP: withoutCovered(c.ListenClientHTTPURLs), TLS: clientTLS,
 		Rejected:  transport.LogRejected(d.log, "client"),
 		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress, Wrap: limits.Client.Wrap,
+		Network: d.machine.Network,
 	}
 	if peerTLS != nil {
 		peerTLS.NextProtos = []string{"http/1.1"} // the peer protocol is HTTP/1.1 only
@@ -62,7 +63,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 	}
 	d.log.Info("configuring peer listeners", zap.Strings("listen-peer-urls", c.ListenPeerURLs.Strings()))
 	if d.peers, err = bindHTTP(ctx, transport.ListenConfig{
-		TLS: peerTLS, Rejected: transport.LogRejected(d.log, "peer"),
+		TLS: peerTLS, Rejected: transport.LogRejected(d.log, "peer"), Network: d.machine.Network,
 		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress, Wrap: limits.Peer.Wrap,
 	}, c.ListenPeerURLs); err != nil {
 		d.logStartError("creating peer listener failed", err)

@@ -9,14 +9,15 @@ import (
 
 // newOthersProbe returns the probe of the other members' client URLs.
 func (d *Daemon) newOthersProbe() *elsewhere.Probe {
-	return &elsewhere.Probe{Interval: d.cfg.Election / 2, TLS: d.clientDialTLS, URLs: func() (urls []string) {
+	urls := func() (urls []string) {
 		for _, m := range d.member.Tables().Members.List() {
 			if m.ID != d.member.MemberID() {
 				urls = append(urls, m.ClientURLs...)
 			}
 		}
 		return urls
-	}}
+	}
+	return &elsewhere.Probe{Interval: d.cfg.Election / 2, TLS: d.clientDialTLS, URLs: urls, Network: d.machine.Network}
 }
 
 // clientDialTLS returns the configuration for dialing a client URL with this member's own certificate.

@@ -29,7 +29,7 @@ var errNoCluster = errors.New("the cluster ID is not known yet")
 func (d *Daemon) askConfig(cluster uint64) ask.Config {
 	return ask.Config{
 		Cluster: cluster, TLSSource: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election,
-		Receivers: &d.peerClient.receivers,
+		Receivers: &d.peerClient.receivers, Network: d.machine.Network,
 	}
 }
 

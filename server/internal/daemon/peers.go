@@ -30,7 +30,7 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 		Local: cfg.MemberID, Cluster: cfg.ClusterID, URLs: c.AdvertisePeerURLs.Strings(),
 		Version: config.Version, Sluice: config.Own, ElectionTimeout: c.Election,
 		MinClusterVersion: compat.Oldest,
-		TLSSource:         d.dialTLS, LocalAddr: d.localAddr(), Sockets: socket.Wrapper{},
+		TLSSource:         d.dialTLS, LocalAddr: d.localAddr(), Sockets: socket.Wrapper{}, Network: d.machine.Network,
 		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases, Expels: cfg.Expels, Lineage: cfg.Lineage,
 		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),
 		// Raft keeps its in-flight appends within the share, but for the last one: 1 MiB of entries, or one request.

@@ -35,7 +35,7 @@ var _ runtime.RepairTransport = repairTransport{}
 func (d *Daemon) newRepairTransport() repairTransport {
 	return repairTransport{d, dial.New(dial.Config{
 		TLSSource: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election,
-		ReadTimeout: max(repairReadTimeout, d.cfg.RaftReadTimeout),
+		ReadTimeout: max(repairReadTimeout, d.cfg.RaftReadTimeout), Network: d.machine.Network,
 	})}
 }
 

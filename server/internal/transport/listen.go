@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"sluice/internal/sockets"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/tlsconfig"
 )
@@ -32,6 +33,8 @@ type ListenConfig struct {
 	ReusePort, ReuseAddress bool     // --socket-reuse-port, --socket-reuse-address
 	// Wrap, if set, is applied to each socket below TLS.
 	Wrap func(net.Listener) net.Listener
+	// Network opens the sockets; nil is the system's.
+	Network sockets.Network
 }
 
 // traffic is the set of protocols served on an address, either in plaintext or over TLS.
@@ -161,7 +164,7 @@ func (cfg *ListenConfig) bind(ctx context.Context, network, address string) (net
 		ctrl := c.Control(func(fd uintptr) { err = cfg.socketOptions(int(fd)) })
 		return errors.Join(ctrl, err)
 	}}
-	l, err := lc.Listen(ctx, network, address)
+	l, err := sockets.OrSystem(cfg.Network).Listen(ctx, &lc, network, address)
 	if err != nil || cfg.Wrap == nil {
 		return l, err
 	}

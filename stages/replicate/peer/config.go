@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/sockets"
 	"sluice/stages/replicate/peer/dial"
 	"sluice/tracing/metrics"
 )
@@ -39,8 +40,9 @@ type Config struct {
 	TLS             *tls.Config   // for https and unixs URLs of others; nil: they cannot be reached
 	LocalAddr       net.Addr      // source address of connections; nil: the system's choice
 
-	TLSSource dial.TLSSource // if set, replaces TLS
-	Sockets   dial.Sockets   // optional
+	TLSSource dial.TLSSource  // if set, replaces TLS
+	Sockets   dial.Sockets    // optional
+	Network   sockets.Network // nil is the system's
 
 	// ReadTimeout (5s) and WriteTimeout (5s) limit each read and write on a stream.
 	ReadTimeout, WriteTimeout time.Duration

@@ -96,7 +96,7 @@ func New(cfg Config) (*Transport, error) {
 	}
 	d := dial.Config{
 		TLS: cfg.TLS, TLSSource: cfg.TLSSource, Local: cfg.LocalAddr, Timeout: time.Second + cfg.ElectionTimeout,
-		Sockets: cfg.Sockets,
+		Sockets: cfg.Sockets, Network: cfg.Network,
 	}
 	d.ReadTimeout, d.WriteTimeout, d.BufferBytes = cfg.ReadTimeout, cfg.WriteTimeout, bufferBytes
 	t.streams = dial.New(d)

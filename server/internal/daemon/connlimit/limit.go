@@ -81,10 +81,13 @@ func (l *listener) Accept() (net.Conn, error) {
 		l.limit.open.Add(-1)
 		slots.Release(1)
 	})
-	if tcp, ok := c.(*net.TCPConn); ok {
-		return &tcpConn{socket.New(tcp), release}, nil
+	switch c := c.(type) {
+	case *net.TCPConn:
+		return &tcpConn{socket.New(c), release}, nil
+	case *net.UnixConn:
+		return &unixConn{c, release}, nil
 	}
-	return &unixConn{c.(*net.UnixConn), release}, nil
+	return &otherConn{c, release}, nil
 }
 
 func (l *listener) Close() error {
@@ -110,4 +113,15 @@ type unixConn struct {
 func (c *unixConn) Close() error {
 	defer c.release()
 	return c.UnixConn.Close()
+}
+
+// otherConn is a connection that has no file descriptor.
+type otherConn struct {
+	net.Conn
+	release func()
+}
+
+func (c *otherConn) Close() error {
+	defer c.release()
+	return c.Conn.Close()
 }

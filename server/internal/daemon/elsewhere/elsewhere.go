@@ -7,10 +7,13 @@ package elsewhere
 import (
 	"context"
 	"crypto/tls"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"sluice/internal/sockets"
 )
 
 // Probe polls the other members. Set its fields before Run.
@@ -18,6 +21,7 @@ type Probe struct {
 	URLs     func() []string    // the client URLs of the other members
 	TLS      func() *tls.Config // for https URLs
 	Interval time.Duration
+	Network  sockets.Network // nil is the system's
 
 	streak atomic.Int64 // polls in a row that found a ready member
 }
@@ -44,7 +48,7 @@ func (p *Probe) Run(ctx context.Context, ready <-chan struct{}) {
 func (p *Probe) poll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 4*p.Interval+time.Second)
 	defer cancel()
-	transport := &http.Transport{TLSClientConfig: p.TLS().Clone(), DisableKeepAlives: true}
+	transport := &http.Transport{TLSClientConfig: p.TLS().Clone(), DisableKeepAlives: true, DialContext: p.dial}
 	var found atomic.Bool
 	var requests sync.WaitGroup
 	for _, url := range p.URLs() {
@@ -61,6 +65,10 @@ func (p *Probe) poll(ctx context.Context) {
 	} else {
 		p.streak.Store(0)
 	}
+}
+
+func (p *Probe) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return sockets.OrSystem(p.Network).Dial(ctx, new(net.Dialer), network, address)
 }
 
 func isReady(ctx context.Context, transport http.RoundTripper, url string) bool {

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/sockets"
 	"sluice/stages/replicate/peer/dial"
 )
 
@@ -77,7 +78,8 @@ type Config struct {
 	Local   net.Addr    // source address, nil for the system's choice
 	Timeout time.Duration
 
-	TLSSource dial.TLSSource // if set, replaces TLS
+	TLSSource dial.TLSSource  // if set, replaces TLS
+	Network   sockets.Network // nil is the system's
 
 	// Receivers may be nil. With it, requests name their receiver, and any other Sluice member refuses them.
 	Receivers interface {
@@ -100,6 +102,7 @@ type Client struct {
 func New(cfg Config) *Client {
 	dialing := dial.Config{
 		TLS: cfg.TLS, TLSSource: cfg.TLSSource, Timeout: cfg.Timeout, Local: cfg.Local, KeepIdle: true,
+		Network: cfg.Network,
 	}
 	return &Client{cfg: cfg, http: dial.New(dialing), promoting: make(chan struct{}, promotionsMax)}
 }

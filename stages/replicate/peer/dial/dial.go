@@ -21,6 +21,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"sluice/internal/sockets"
 )
 
 // Config of a client.
@@ -41,6 +43,8 @@ type Config struct {
 	BufferBytes int
 	// Sockets, if set, wraps every TCP connection.
 	Sockets Sockets
+	// Network opens the connections; nil is the system's.
+	Network sockets.Network
 }
 
 // Sockets makes a TCP connection's reads and writes cheaper.
@@ -205,7 +209,7 @@ func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, e
 	if network == "unix" {
 		d = &net.Dialer{Timeout: c.cfg.Timeout}
 	}
-	conn, err := d.DialContext(ctx, network, address)
+	conn, err := sockets.OrSystem(c.cfg.Network).Dial(ctx, d, network, address)
 	if err != nil {
 		return nil, err
 	}
