@@ -1,4 +1,4 @@
-package simulation
+package scenarios
 
 import (
 	"context"

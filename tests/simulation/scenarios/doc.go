@@ -1,4 +1,4 @@
-// Package simulation runs whole clusters in one process: the members that ship, with all their stages and gRPC
+// Package scenarios runs whole clusters in one process: the members that ship, with all their stages and gRPC
 // services, over a simulated network (tests/testkit/simnet), with logs on simulated disks (stages/persist/wal/fault),
 // under stock clients, in virtual time (testing/synctest). Everything is drawn from a seed: the number of members,
 // sizes and limits, what the network does to messages, and the faults - partitions, deaths with and without notice,
@@ -19,4 +19,4 @@
 // The databases are real files: bbolt maps them. A power failure leaves them as of the last write, which bbolt
 // makes safe by itself; its ordering against the log is tested in stages/apply/backend and runtime. Clocks run at
 // one speed and do not jump: nothing here reads the wall clock, durations come from the monotonic one.
-package simulation
+package scenarios
