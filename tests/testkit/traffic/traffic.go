@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit/history"
@@ -69,7 +68,7 @@ func Start(ctx context.Context, cfg Config) *Traffic {
 	for i, c := range cfg.Clients {
 		t.clients.Go(func() { t.work(working, i, c) })
 		t.watchers.Go(func() { t.watch(watching, c, &t.seen[2*i]) })
-		t.seen[2*i+1].key = t.key(i % cfg.Keys)
+		t.seen[2*i+1].key = Key(i % cfg.Keys)
 		t.watchers.Go(func() { t.watch(watching, c, &t.seen[2*i+1]) })
 	}
 	for i := range cfg.Leases {
@@ -173,126 +172,31 @@ func (r Report) Judge(patience time.Duration) error {
 }
 
 func (t *Traffic) now() int64       { return int64(time.Since(t.began)) }
-func (t *Traffic) key(i int) string { return fmt.Sprint("k", i) }
 func (t *Traffic) value() string    { return fmt.Sprint("v", t.values.Add(1)) }
 func (t *Traffic) report(err error) { t.mu.Lock(); t.faults = append(t.faults, err); t.mu.Unlock() }
 
 // work is one client: operations of all kinds, one after the other.
 func (t *Traffic) work(ctx context.Context, id int, c *clientv3.Client) {
-	rng := rand.New(rand.NewPCG(t.cfg.Seed, uint64(id)))
+	mix := Mix{Rand: rand.New(rand.NewPCG(t.cfg.Seed, uint64(id))), Keys: t.cfg.Keys, Value: t.value, Stale: t.cfg.Stale}
 	pace := time.NewTicker(t.cfg.Interval)
 	defer pace.Stop()
-	mods := map[string]int64{} // as last seen
 	for {
 		select {
 		case <-pace.C:
 		case <-ctx.Done():
 			return
 		}
-		o := history.Operation{Client: id, Request: t.request(rng, mods), Call: t.now()}
+		o := history.Operation{Client: id, Request: mix.Next(), Call: t.now()}
 		call, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
-		answer, err := t.do(call, c, o.Request)
+		answer, err := mix.Do(call, c, o.Request)
 		cancel()
 		o.Return = t.now()
 		if err == nil {
 			o.Outcome, o.Response = history.Known, answer
 			t.done.Add(1)
-			remember(mods, o)
 		} else if o.Request.Kind == history.Get {
 			continue
 		}
 		t.recorder.Operation(o)
 	}
-}
-
-func (t *Traffic) request(rng *rand.Rand, mods map[string]int64) history.Request {
-	key := t.key(rng.IntN(t.cfg.Keys))
-	switch rng.IntN(10) {
-	case 0:
-		return history.Request{Kind: history.Delete, Key: key}
-	case 1:
-		return history.Request{Kind: history.Get}
-	case 2, 3, 4:
-		return history.Request{Kind: history.Get, Key: key}
-	case 5, 6:
-		return history.Request{Kind: history.Txn, Key: key, Mod: mods[key], Then: []history.Write{
-			{Key: key, Value: t.value()}, {Key: "pair", Value: t.value()},
-		}}
-	default:
-		return history.Request{Kind: history.Put, Then: []history.Write{{Key: key, Value: t.value()}}}
-	}
-}
-
-func remember(mods map[string]int64, o history.Operation) {
-	switch {
-	case o.Request.Kind == history.Put, o.Request.Kind == history.Txn && o.Response.Succeeded:
-		mods[o.Request.Then[0].Key] = o.Response.Revision
-	case o.Request.Kind == history.Delete:
-		delete(mods, o.Request.Key)
-	case len(o.Response.KVs) == 0:
-		delete(mods, o.Request.Key)
-	}
-	for _, kv := range o.Response.KVs {
-		mods[kv.Key] = kv.Mod
-	}
-}
-
-// do carries a request out.
-func (t *Traffic) do(ctx context.Context, c *clientv3.Client, r history.Request) (history.Response, error) {
-	switch r.Kind {
-	case history.Put:
-		a, err := c.Put(ctx, r.Then[0].Key, r.Then[0].Value)
-		if err != nil {
-			return history.Response{}, err
-		}
-		return history.Response{Revision: a.Header.Revision}, nil
-	case history.Delete:
-		a, err := c.Delete(ctx, r.Key)
-		if err != nil {
-			return history.Response{}, err
-		}
-		return history.Response{Revision: a.Header.Revision, Deleted: a.Deleted}, nil
-	case history.Get:
-		key, options := r.Key, []clientv3.OpOption(nil)
-		if t.cfg.Stale {
-			options = append(options, clientv3.WithSerializable())
-		}
-		if key == "" {
-			key, options = "\x00", append(options, clientv3.WithFromKey())
-		}
-		a, err := c.Get(ctx, key, options...)
-		if err != nil {
-			return history.Response{}, err
-		}
-		return history.Response{Revision: a.Header.Revision, KVs: kvs(a.Kvs)}, nil
-	case history.Txn:
-		return transact(ctx, c, r)
-	}
-	panic(fmt.Sprintf("traffic: unknown kind %d", r.Kind))
-}
-
-func transact(ctx context.Context, c *clientv3.Client, r history.Request) (history.Response, error) {
-	var then []clientv3.Op
-	for _, w := range r.Then {
-		then = append(then, clientv3.OpPut(w.Key, w.Value))
-	}
-	a, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.Key), "=", r.Mod)).
-		Then(then...).Else(clientv3.OpGet(r.Key)).Commit()
-	if err != nil {
-		return history.Response{}, err
-	}
-	out := history.Response{Revision: a.Header.Revision, Succeeded: a.Succeeded}
-	if !a.Succeeded {
-		out.KVs = kvs(a.Responses[0].GetResponseRange().Kvs)
-	}
-	return out, nil
-}
-
-func kvs(list []*pb.KeyValue) (out []history.KV) {
-	for _, kv := range list {
-		out = append(out, history.KV{
-			Key: string(kv.Key), Value: string(kv.Value), Create: kv.CreateRevision, Mod: kv.ModRevision, Version: kv.Version,
-		})
-	}
-	return out
 }

@@ -162,7 +162,7 @@ func follow(
 		case r.Canceled:
 			return errCanceled
 		case !r.Created:
-			got(response(r))
+			got(WatchResponse(r))
 		}
 	}
 }
@@ -175,7 +175,8 @@ func (t *Traffic) pause(ctx context.Context) {
 	}
 }
 
-func response(r *pb.WatchResponse) history.WatchResponse {
+// WatchResponse converts a response with events, or a progress notification.
+func WatchResponse(r *pb.WatchResponse) history.WatchResponse {
 	out := history.WatchResponse{Revision: r.Header.Revision, Progress: len(r.Events) == 0}
 	for _, ev := range r.Events {
 		out.Changes = append(out.Changes, history.Change{

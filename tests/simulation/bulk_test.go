@@ -1,0 +1,88 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const bulkPrefix = "/bulk/"
+
+// bulkLoad is a client that keeps overwriting most of the data, and compacts as it goes, like kube-apiserver.
+type bulkLoad struct {
+	dataBytes, valueBytes, bytesPerSecond int64
+	quotaBytes                            int64 // 0 is the default
+}
+
+const recordOverhead = 100 // about what a key costs beside its value
+
+func drawBulkLoad(d dice) bulkLoad {
+	b := bulkLoad{valueBytes: scale[int64](d, 10, 1<<20)}
+	record := b.valueBytes + recordOverhead
+	b.dataBytes = max(min(scale[int64](d, 512<<10, 3<<20), 4000*record), 2*record)
+	b.bytesPerSecond = min(b.dataBytes/scale[int64](d, 3, 20), 500*record)
+	if d.chance(0.6) {
+		// The file holds the data, the history since the last compaction but one, and partly filled pages.
+		b.quotaBytes = 2<<20 + b.dataBytes*scale[int64](d, 35, 50)/10 + 2*b.requestBytes()
+	}
+	return b
+}
+
+func (b bulkLoad) String() string {
+	return fmt.Sprintf("a client overwrites %d KiB of data, in values of %d bytes, at %d KiB/s",
+		b.dataBytes>>10, b.valueBytes, b.bytesPerSecond>>10)
+}
+
+func (b bulkLoad) putsPerRequest() int64 { return min(100, 1+(64<<10)/(b.valueBytes+recordOverhead)) }
+func (b bulkLoad) requestBytes() int64   { return b.putsPerRequest() * (b.valueBytes + recordOverhead) }
+
+func (s *sim) startBulkLoad(ctx context.Context, running *sync.WaitGroup) {
+	if s.bulk.dataBytes > 0 {
+		running.Go(func() { s.overwrite(ctx, s.newClient("bulk load"), s.dice("bulk load")) })
+	}
+}
+
+func (s *sim) overwrite(ctx context.Context, r *route, d dice) {
+	b, value := s.bulk, make([]byte, s.bulk.valueBytes)
+	keys, key, uncompacted := b.dataBytes/(b.valueBytes+recordOverhead), int64(0), int64(0)
+	pace := time.NewTicker(time.Duration(b.requestBytes()) * time.Second / time.Duration(b.bytesPerSecond))
+	for ; ctx.Err() == nil; <-pace.C {
+		var txn pb.TxnRequest
+		for range min(b.putsPerRequest(), keys) {
+			key = (key + 1) % keys
+			put := &pb.PutRequest{Key: fmt.Appendf(nil, "%s%06d", bulkPrefix, key), Value: value}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		}
+		_ = within(ctx, 10*time.Second, func(ctx context.Context) error { // a failed write may take effect too
+			return r.usual(func(c conn) error {
+				_, err := pb.NewKVClient(c).Txn(ctx, &txn)
+				return err
+			})
+		})
+		s.locked(func() { s.written += b.requestBytes() })
+		uncompacted += b.requestBytes()
+		if uncompacted >= b.dataBytes/2 {
+			_ = persist(ctx, func(ctx context.Context) error { return r.usual(func(c conn) error { return s.compact(ctx, c) }) })
+			uncompacted = 0
+			if d.chance(0.2) {
+				_ = within(ctx, attemptTimeout, func(ctx context.Context) error { return list(ctx, r.anyMember()) })
+			}
+		}
+	}
+}
+
+func list(ctx context.Context, c conn) error {
+	_, err := clientv3.NewKVFromKVClient(pb.NewKVClient(c), nil).Get(ctx, bulkPrefix, clientv3.WithPrefix())
+	return err
+}
+
+// compact removes the history that the observer has seen. Other watchers may still need it.
+func (s *sim) compact(ctx context.Context, c conn) error {
+	_, err := pb.NewKVClient(c).Compact(ctx, &pb.CompactionRequest{Revision: s.observedThrough(), Physical: true})
+	return unless(err, rpctypes.ErrCompacted)
+}

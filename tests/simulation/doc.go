@@ -1,0 +1,2 @@
+// Package simulation runs whole clusters in virtual time.
+package simulation

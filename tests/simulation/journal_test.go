@@ -1,0 +1,75 @@
+package simulation
+
+import (
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+// outcome is what the process of one seed reports.
+type outcome struct {
+	Broken  promise
+	Failure string
+	History []string       // the faults, the operator's steps and their visible effects
+	Virtual time.Duration  // that has passed
+	Counts  map[string]int // of log messages, of metrics and of what the clients have done
+}
+
+// journal collects the outcome, and writes the log of the simulation and of all its members.
+type journal struct {
+	began  time.Time
+	log    *zap.Logger
+	finish func(outcome) // does not return
+
+	mu      sync.Mutex // guards outcome
+	outcome outcome
+}
+
+func newJournal(log io.Writer, finish func(outcome)) *journal {
+	j := &journal{began: time.Now(), finish: finish, outcome: outcome{Counts: map[string]int{}}}
+	encoding := zap.NewDevelopmentEncoderConfig()
+	encoding.EncodeTime = func(t time.Time, e zapcore.PrimitiveArrayEncoder) { e.AppendString(j.at(t)) }
+	core := zapcore.NewCore(zapcore.NewConsoleEncoder(encoding), zapcore.Lock(zapcore.AddSync(log)), zap.InfoLevel)
+	j.log = zap.New(core, zap.Hooks(func(e zapcore.Entry) error {
+		if e.LoggerName != "simulation" {
+			j.count(e.Message, 1)
+		}
+		return nil
+	}))
+	return j
+}
+
+func (j *journal) elapsed() time.Duration { return time.Since(j.began) }
+
+// at formats a time as in the history.
+func (j *journal) at(t time.Time) string { return fmt.Sprintf("%.3fs", t.Sub(j.began).Seconds()) }
+
+func (j *journal) count(name string, n int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.outcome.Counts[name] += n
+}
+
+// note adds a line to the history.
+func (j *journal) note(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	j.log.Named("simulation").Info(text)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.outcome.History = append(j.outcome.History, fmt.Sprintf("%10s %s", j.at(time.Now()), text))
+}
+
+// fail ends the run.
+func (j *journal) fail(broken promise, format string, args ...any) {
+	j.end(broken, "at "+j.at(time.Now())+": "+fmt.Sprintf(format, args...))
+}
+
+func (j *journal) end(broken promise, failure string) {
+	j.mu.Lock() // for good, so that the first verdict stands
+	j.outcome.Broken, j.outcome.Failure, j.outcome.Virtual = broken, failure, j.elapsed()
+	j.finish(j.outcome)
+}

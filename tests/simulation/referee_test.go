@@ -1,0 +1,198 @@
+package simulation
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// The referee checks that a healthy quorum serves. It knows which members have a fault, and a probe tells it when each
+// member has last taken a put and answered a linearizable get.
+const (
+	// outageMax is how long a healthy member of a healthy quorum may serve nothing: six election timeouts.
+	outageMax = 6 * time.Second
+	// handoverMax is added while the leader is slow or partly connected.
+	handoverMax = 15 * time.Second
+
+	probeInterval, probeTimeout = 250 * time.Millisecond, time.Second
+	surveyInterval              = 500 * time.Millisecond
+)
+
+// standing is what the referee knows about a node.
+type standing struct {
+	troubles   int       // the faults that it has now
+	slowed     int       // those of them under which it may go on leading badly
+	exemptions int       // the links to troubled members that it lacks: it counts for a quorum, but need not serve
+	troubledAt time.Time // when the last fault ended
+	recovering bool      // it has not served since
+
+	id       uint64
+	voter    bool
+	full     bool           // its file has reached the quota
+	counters map[string]int // of its current process, at the last scrape
+
+	owedSince time.Time // when it last served, or was last excused
+	lastError error     // of its probe
+}
+
+// health is what the referee knows about the cluster.
+type health struct {
+	leader       *node
+	voters       int
+	slowLeaderAt time.Time
+	alarm        bool // NOSPACE is raised
+	alarmNeeded  bool // and at some time since then, no healthy quorum had room
+
+	disturbances int // faults that could delay any call, also on etcd
+	disturbedAt  time.Time
+	unwellAt     time.Time // when a member last had any fault, or was recovering from one
+}
+
+// during calls change with 1 now, and with -1 when end is called.
+func (s *sim) during(change func(by int)) (end func()) {
+	s.locked(func() { change(1) })
+	return func() { s.locked(func() { change(-1) }) }
+}
+
+// trouble tells the referee that a node has a fault.
+func (s *sim) trouble(n *node) (end func()) {
+	return s.during(func(by int) { n.troubles, n.recovering, n.troubledAt = n.troubles+by, true, time.Now() })
+}
+
+// slow is trouble for a fault that does not by itself cause an election.
+func (s *sim) slow(n *node) (end func()) {
+	return join(s.trouble(n), s.disturb(), s.during(func(by int) { n.slowed += by }))
+}
+
+func (s *sim) exempt(n *node) (end func()) { return s.during(func(by int) { n.exemptions += by }) }
+
+func (s *sim) disturb() (end func()) {
+	return s.during(func(by int) { s.health.disturbances, s.health.disturbedAt = s.health.disturbances+by, time.Now() })
+}
+
+func (n *node) healthy() bool { return n.troubles == 0 && !n.recovering && !n.full }
+
+func (s *sim) startReferee(ctx context.Context, running *sync.WaitGroup) {
+	running.Go(func() { s.forEachNode(ctx, s.probe) })
+	running.Go(func() { s.forEachNode(ctx, s.survey) })
+	running.Go(func() { s.forEachNode(ctx, s.scrapeRegularly) })
+	running.Go(func() {
+		for sleep(ctx, probeInterval) {
+			s.locked(s.judgeService)
+		}
+	})
+}
+
+// forEachNode runs f for every present and future node, until that node is retired or ctx ends.
+func (s *sim) forEachNode(ctx context.Context, f func(context.Context, *node)) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	cancels := map[*node]context.CancelFunc{}
+	for ok := true; ok; ok = sleep(ctx, surveyInterval) {
+		nodes := s.all()
+		for _, n := range nodes {
+			if cancels[n] == nil {
+				ctx, cancel := context.WithCancel(ctx)
+				cancels[n] = cancel
+				running.Go(func() { f(ctx, n) })
+			}
+		}
+		for n, cancel := range cancels {
+			if !slices.Contains(nodes, n) {
+				cancel()
+			}
+		}
+	}
+}
+
+func (s *sim) probe(ctx context.Context, n *node) {
+	c, key := s.office.to(n), observedPrefix+"probe/"+n.Name
+	for sleep(ctx, probeInterval) {
+		began := time.Now()
+		err := within(ctx, probeTimeout+10*s.commit, func(ctx context.Context) error {
+			_, err := c.put(ctx, key, "")
+			if err == nil {
+				_, err = pb.NewKVClient(c).Range(ctx, &pb.RangeRequest{Key: []byte(key)})
+			}
+			return err
+		})
+		s.locked(func() {
+			n.lastError = err
+			if err == nil {
+				n.owedSince, n.recovering = time.Now(), n.recovering && !began.After(n.troubledAt)
+			}
+		})
+	}
+}
+
+// survey follows a node's status, and the membership while it leads.
+func (s *sim) survey(ctx context.Context, n *node) {
+	c := s.office.to(n)
+	for sleep(ctx, surveyInterval) {
+		_ = within(ctx, probeTimeout, func(ctx context.Context) error { // the last survey stands
+			status, err := pb.NewMaintenanceClient(c).Status(ctx, &pb.StatusRequest{})
+			if err != nil {
+				return err
+			}
+			s.locked(func() { n.full = s.bulk.quotaBytes > 0 && status.DbSize+s.bulk.requestBytes() >= s.bulk.quotaBytes })
+			if status.Leader != status.Header.MemberId {
+				return nil
+			}
+			list, err := pb.NewClusterClient(c).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
+			if err == nil {
+				s.locked(func() { s.noteLeader(n, status, list.Members) })
+			}
+			return err
+		})
+	}
+}
+
+func (s *sim) noteLeader(leader *node, status *pb.StatusResponse, members []*pb.Member) {
+	h := &s.health
+	if h.leader != leader {
+		s.note("%s leads in term %d", leader, status.RaftTerm)
+	}
+	alarm := strings.Contains(strings.Join(status.Errors, ""), "NOSPACE")
+	if alarm != h.alarm {
+		s.note("NOSPACE is raised: %t; the leader's file has %d KiB", alarm, status.DbSize>>10)
+	}
+	h.leader, h.alarm, h.voters = leader, alarm, countVoters(members)
+	for _, n := range s.nodes {
+		m := entryOf(members, n)
+		n.id, n.voter = m.GetID(), m != nil && !m.IsLearner
+	}
+}
+
+// judgeService fails the run if a member owes its clients a response for too long.
+func (s *sim) judgeService() {
+	h, now, healthy := &s.health, time.Now(), 0
+	for _, n := range s.nodes {
+		if n.voter && n.healthy() {
+			healthy++
+		} else if n.voter || n.troubles > 0 || n.leaving {
+			h.unwellAt = now
+		}
+	}
+	quorum := healthy > h.voters/2
+	h.alarmNeeded = !quorum || h.alarm && h.alarmNeeded
+	if h.leader != nil && (h.leader.slowed > 0 || h.leader.exemptions > 0) {
+		h.slowLeaderAt = now
+	}
+	for _, n := range s.nodes {
+		if !quorum || h.alarmNeeded || !n.voter || !n.healthy() || n.exemptions > 0 || n.leaving {
+			n.owedSince = now
+		}
+		limit := outageMax
+		if h.slowLeaderAt.After(n.owedSince) {
+			limit += handoverMax
+		}
+		if now.Sub(n.owedSince) > limit {
+			s.fail(quorumServes, "%d of %d voters are healthy, but %s has served nothing since %s: %v",
+				healthy, h.voters, n, s.at(n.owedSince), n.lastError)
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package simulation
+
+import (
+	"fmt"
+	"hash/fnv"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"time"
+)
+
+// world is what a seed decides before anything runs.
+type world struct {
+	seed             uint64
+	voters, learners int
+	lasts            time.Duration // the time with faults
+
+	delay        time.Duration // from one host to another
+	commit       time.Duration // of a WAL sync
+	segmentBytes int64
+
+	auto, auth, tls, archive, backups, repair, replacesDead bool
+	flags                                                   []string // of all members
+
+	faults     []fault
+	faultLoops int           // how many faults can overlap
+	faultGap   time.Duration // the most between two faults of a loop
+	tasks      []task
+	taskGap    time.Duration
+	copies     bool // in the end, all directories go back to older copies
+
+	routes                          []routeKind
+	registers, watchers, contenders int
+	revocations                     bool
+	bulk                            bulkLoad
+	leases                          []leaseHabit
+}
+
+// dice are the random choices of one part of a world. Each part has its own, so that the order in which goroutines run
+// does not change them.
+type dice struct{ *rand.Rand }
+
+func newDice(seed uint64, part string) dice {
+	name := fnv.New64a()
+	_, _ = name.Write([]byte(part)) // cannot fail
+	return dice{rand.New(rand.NewPCG(seed, name.Sum64()))}
+}
+
+func (d dice) chance(p float64) bool { return d.Float64() < p }
+
+// scale draws a number from low to high, each order of magnitude as often as any other.
+func scale[T ~int | ~int64](d dice, low, high T) T {
+	return T(math.Round(float64(low) * math.Pow(float64(high)/float64(low), d.Float64())))
+}
+
+func upTo(d dice, most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most) + 1)) }
+
+func pick[T any](d dice, list ...T) T { return list[d.IntN(len(list))] }
+
+// subset draws n elements, or all if there are fewer.
+func subset[T any](d dice, list []T, n int) (chosen []T) {
+	for _, i := range d.Perm(len(list))[:min(n, len(list))] {
+		chosen = append(chosen, list[i])
+	}
+	return chosen
+}
+
+func drawWorld(seed uint64) *world {
+	d := newDice(seed, "world")
+	w := &world{
+		seed: seed, voters: pick(d, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5), learners: pick(d, 0, 0, 0, 1, 2),
+		lasts: scale(d, 40*time.Second, 150*time.Second), segmentBytes: scale[int64](d, 256<<10, 8<<20),
+		delay: scale(d, 50*time.Microsecond, 20*time.Millisecond), commit: scale(d, time.Millisecond, 100*time.Millisecond),
+		auto: d.chance(0.4), auth: d.chance(0.4), tls: d.chance(0.2), archive: d.chance(0.25), backups: d.chance(0.15),
+		repair: d.chance(0.4), replacesDead: d.chance(0.15), copies: d.chance(0.3),
+		faultLoops: pick(d, 1, 1, 2, 3), faultGap: scale(d, time.Second, 30*time.Second),
+		taskGap: scale(d, time.Second, 30*time.Second),
+	}
+	w.tls = w.tls || w.auth && (w.repair || w.auto) // only verified peers may then join or get a database
+	w.faults = subset(d, faults(), pick(d, 0, 1, 1, 2, 2, 3, 4, 6, 100))
+	w.tasks = subset(d, w.possibleTasks(), pick(d, 0, 1, 1, 2, 3, 100))
+	if len(w.faults)+len(w.tasks) == 0 {
+		w.faults = faults()
+	}
+	w.drawClients(newDice(seed, "clients"))
+	w.drawSettings(newDice(seed, "settings"))
+	return w
+}
+
+func (w *world) drawClients(d dice) {
+	w.routes = subset(d, []routeKind{direct, direct, overJSON, throughProxy}, 1+d.IntN(4))
+	w.registers, w.watchers, w.contenders = 1+d.IntN(3), d.IntN(4), pick(d, 0, 0, 2, 3, 5)
+	w.revocations = w.auth && d.chance(0.8)
+	if d.chance(0.4) {
+		w.bulk = drawBulkLoad(d)
+	}
+	for range pick(d, 0, 1, 1, 2) {
+		habit := drawLeaseHabit(d)
+		w.leases, w.delay = append(w.leases, habit), min(w.delay, habit.delayMax())
+	}
+}
+
+func (w *world) drawSettings(d dice) {
+	sometimes := func(p float64, format string, args ...any) {
+		if d.chance(p) {
+			w.flags = append(w.flags, strings.Fields(fmt.Sprintf(format, args...))...)
+		}
+	}
+	sometimes(0.5, "--snapshot-count=%d", scale(d, 20, 2000))
+	sometimes(0.3, "--snapshot-catchup-entries=%d", scale(d, 5, 1000))
+	sometimes(0.4, "--raft-log-bytes=%d", scale(d, 4<<10, 4<<20))
+	sometimes(0.3, "--raft-unsynced-bytes=%d", pick(d, 0, 2<<10, 1<<20))
+	sometimes(0.2, "--watch-window-bytes=%d", scale(d, 4<<10, 1<<20))
+	sometimes(0.5, "--watch-progress-notify-interval=%v", pick(d, time.Second, 5*time.Second))
+	sometimes(0.3, "--disk-stall-max=%v", pick(d, time.Second, 3*time.Second))
+	sometimes(0.25, "--memory-limit=%dMiB", pick(d, 64, 128, 512))
+	sometimes(0.4, "--auto-defrag")
+	sometimes(0.3, "--learner-serves-reads")
+	sometimes(0.2, "--learner-first")
+	sometimes(0.2, "--health-needs-leader")
+	sometimes(0.4, "--scrub-interval=%v", pick(d, 5*time.Second, 30*time.Second))
+	sometimes(0.1, "--corrupt-check-time=20s --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true")
+	sometimes(0.3, "--auto-compaction-mode=%s", pick(d, "periodic --auto-compaction-retention=10s", "quota"))
+	sometimes(0.3, "--admission-shares=prefix=%s:%s", bulkPrefix,
+		pick(d, "weight=20", "bytes-per-second=256KiB", "read-bytes-per-second=1MiB", "keys-max=10"))
+	if d.chance(0.3) {
+		for _, mailbox := range strings.Fields("propose system replicate persist apply watch expire backend") {
+			sometimes(0.5, "--mailbox-%s=%d", mailbox, scale(d, 1, 16))
+		}
+	}
+	if w.bulk.quotaBytes > 0 {
+		w.flags = append(w.flags, fmt.Sprint("--quota-backend-bytes=", w.bulk.quotaBytes))
+	}
+	if w.repair {
+		w.flags = append(w.flags, "--auto-repair")
+	}
+	if w.replacesDead {
+		w.flags = append(w.flags, "--replace-dead-after=15s")
+	}
+}
+
+func (w *world) String() string {
+	var b strings.Builder
+	line := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, "  "+format+"\n", args...) }
+	line("%d voters and %d learners, %v apart; commits of %v; WAL segments of %d KiB", w.voters, w.learners,
+		w.delay.Round(time.Microsecond), w.commit.Round(100*time.Microsecond), w.segmentBytes>>10)
+	line("auto %t, authentication %t, TLS %t, archive %t, backups %t", w.auto, w.auth, w.tls, w.archive, w.backups)
+	line("flags: %s", strings.Join(w.flags, " "))
+	line("faults for %v, %d at a time: %q", w.lasts.Round(time.Second), w.faultLoops, w.faults)
+	line("the operator's tasks: %q; all go back to copies: %t", w.tasks, w.copies)
+	line("routes %q: %d clients of keys, %d watchers, %d contenders for a lock; revocations %t",
+		w.routes, w.registers, w.watchers, w.contenders, w.revocations)
+	if w.bulk.dataBytes > 0 {
+		line("%v", w.bulk)
+	}
+	for _, habit := range w.leases {
+		line("%v", habit)
+	}
+	return b.String()
+}
