@@ -3,6 +3,9 @@
 // wiped or replaced, lose their unsynced writes in a disk stall, or their messages are delayed in one direction. What
 // clients saw is judged by tests/testkit/history.
 //
+// tests/simulation combines such faults more widely, but has no etcd, older release, signal or kernel socket. .ci/run
+// therefore runs few rounds here, and .ci/run full the rest.
+//
 // They run only with SLUICE_LONG_TESTS=1. Flags extend them, for instance
 //
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h

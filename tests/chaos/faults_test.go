@@ -170,6 +170,7 @@ func TestFaults(t *testing.T) {
 		d.sleep(time.Second)
 		awaitPasses(t, c)
 	}
+	awaitOperations(t, tr.Done, 50)
 	stopMaintenance()
 	judge(t, c, tr)
 	awaitPasses(t, c)

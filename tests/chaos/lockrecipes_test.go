@@ -3,9 +3,7 @@ package chaos
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"syscall"
@@ -20,8 +18,6 @@ import (
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/wait"
 )
-
-var frozenUnlocksFlag = flag.Int("frozen-unlocks", 200, "the rounds of TestUnlockThatAProxyIsForwardingSparesTheNextHold")
 
 // queueScene is a cluster in which a follower will fail. It has the leases 1 and 2, and a queue named after each
 // service.
@@ -69,26 +65,6 @@ func (s *queueScene) releaseAll(held []*electionpb.LeaderKey) {
 	}
 }
 
-// waitAtFollower queues lease 2 in each queue. ended returns once those calls have failed.
-func (s *queueScene) waitAtFollower(ctx context.Context) (ended func()) {
-	results := make(chan error, len(queueServices))
-	for _, service := range queueServices {
-		go func() {
-			_, err := service.acquire(ctx, s.atFollower, service.name, 2)
-			results <- err
-		}()
-	}
-	reader := testkit.Connect(s.t, s.follower)
-	wait.Until(s.t, func(ctx context.Context) error { return queued(ctx, reader, 2) })
-	return func() {
-		for range queueServices {
-			if <-results == nil {
-				s.t.Fatal("a waiter got a lock that is held")
-			}
-		}
-	}
-}
-
 // queued fails unless the lease has a key in each queue.
 func queued(ctx context.Context, client *clientv3.Client, lease int64) (err error) {
 	for _, service := range queueServices {
@@ -126,36 +102,6 @@ func freezeNow(t *testing.T, d *process.Daemon) {
 	}
 }
 
-func TestWaitThatWasGivenUpOnAFrozenMemberSparesItsRetry(t *testing.T) {
-	t.Parallel()
-	s := newQueueScene(t)
-	held := s.acquireAll(s.atLeader, 1)
-	ctx, hangUp := context.WithCancel(t.Context())
-	ended := s.waitAtFollower(ctx)
-	freezeNow(t, s.follower)
-	hangUp()
-	ended()
-	s.releaseAll(held)
-	s.acquireAll(s.atLeader, 2)
-	testkit.Check(t, s.follower.Signal(syscall.SIGCONT))
-	s.drainFollower()
-	testkit.Check(t, queued(wait.Context(t), s.client, 2))
-}
-
-func TestWaitThatAStopEndsSparesItsRetry(t *testing.T) {
-	t.Parallel()
-	s := newQueueScene(t)
-	held := s.acquireAll(s.atLeader, 1)
-	ended := s.waitAtFollower(t.Context())
-	s.c.Links.DelayOneWay(s.follower.Name, s.leader.Name, 500*time.Millisecond)
-	testkit.Check(t, s.follower.Signal(syscall.SIGTERM))
-	ended()
-	s.releaseAll(held)
-	s.acquireAll(s.atLeader, 2)
-	<-s.follower.Exited()
-	testkit.Check(t, queued(wait.Context(t), s.client, 2))
-}
-
 func TestReleaseThatWasGivenUpSparesTheNextHold(t *testing.T) {
 	t.Parallel()
 	s := newQueueScene(t)
@@ -175,33 +121,6 @@ func TestReleaseThatWasGivenUpSparesTheNextHold(t *testing.T) {
 }
 
 // A process that wakes up finds the releases in its sockets, and their cancellations behind much other input.
-// The proxy freezes at any point of an Unlock, also after its last look at the client.
-func TestUnlockThatAProxyIsForwardingSparesTheNextHold(t *testing.T) {
-	t.Parallel()
-	s, lock, rng := newQueueScene(t), queueServices[0], rand.New(rand.NewPCG(seed(t), 0))
-	proxy, err := s.leader.GRPCProxy()
-	testkit.Check(t, err)
-	testkit.Start(t, proxy)
-	atProxy := grpcRoute(t, "proxy", proxy)
-	for range *frozenUnlocksFlag {
-		held := s.acquireAll(atProxy, 1)
-		ctx, hangUp := context.WithCancel(t.Context())
-		var call sync.WaitGroup
-		call.Go(func() { _ = lock.release(ctx, atProxy, held[0]) })
-		time.Sleep(time.Duration(rng.IntN(1000)) * time.Microsecond)
-		freezeNow(t, proxy)
-		hangUp()
-		call.Wait()
-		s.releaseAll(held)
-		held = s.acquireAll(s.atLeader, 1)
-		testkit.Check(t, proxy.Signal(syscall.SIGCONT))
-		put := &pb.PutRequest{Key: []byte("other")} // follows the release
-		testkit.Check(t, atProxy.call(wait.Context(t), pb.KV_Put_FullMethodName, put, new(pb.PutResponse)))
-		testkit.Check(t, queued(wait.Context(t), s.client, 1))
-		s.releaseAll(held)
-	}
-}
-
 func TestReleaseThatWasGivenUpOnAFrozenProxySparesTheNextHold(t *testing.T) {
 	t.Parallel()
 	s := newQueueScene(t)

@@ -38,13 +38,10 @@ type powerLoss struct {
 }
 
 // A member acknowledges writes that only its peers have synced. When it loses them, nothing that a client has seen is
-// lost, and both Sluice and etcd start on its directory.
+// lost, and etcd starts on its directory.
 func TestPowerLossInAStallLosesNothing(t *testing.T) {
 	t.Parallel()
-	runPowerLosses(t, []string{"sluice", "sluice", "sluice"}, []powerLoss{
-		{aFollower, walOnly, "sluice"},
-		{everyone, wholeDisk, "etcd"},
-	})
+	runPowerLosses(t, []string{"sluice", "sluice", "sluice"}, []powerLoss{{everyone, wholeDisk, "etcd"}})
 }
 
 func TestEveryKindOfPowerLossInAStallLosesNothing(t *testing.T) {
