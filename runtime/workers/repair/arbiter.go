@@ -3,11 +3,11 @@ package repair
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"sluice/internal/iolock"
 	"sluice/internal/text"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
@@ -34,7 +34,7 @@ type Arbiter struct {
 	board   *announce.Board
 	leading func() bool
 
-	mu   sync.Mutex // held by the request that is being decided
+	mu   iolock.Mutex // held by the request that is being decided
 	core core
 }
 

@@ -15,6 +15,7 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/condition"
 	"sluice/internal/event"
+	"sluice/internal/iolock"
 	"sluice/runtime/settings"
 	"sluice/server/diagnosis/advice"
 	"sluice/server/diagnosis/findings"
@@ -135,7 +136,7 @@ type peers struct {
 	timeout time.Duration // of a round of requests
 	ageMax  time.Duration // up to which a round's responses are reused
 
-	mu    sync.Mutex // guards below; held during a round, so that concurrent callers share it
+	mu    iolock.Mutex // guards below; held during a round, so that concurrent callers share it
 	heard map[uint64]*answer
 	asked time.Time
 }

@@ -3,10 +3,10 @@ package wal
 import (
 	"fmt"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"sluice/internal/iolock"
 	"sluice/tracing"
 )
 
@@ -36,8 +36,8 @@ type zeroing struct {
 
 	choice zeroChoice // the log's own
 
-	mu  sync.Mutex // held by the zeroing while it writes and syncs a chunk, by the log while it claims
-	end int64      // guarded by mu; 0 once retired
+	mu  iolock.Mutex // held by the zeroing while it writes and syncs a chunk, by the log while it claims
+	end int64        // guarded by mu; 0 once retired
 }
 
 // newZeroing prepares to zero the file at path from tail to size, and to count the bytes. No lock is taken on the

@@ -10,13 +10,13 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"sluice/internal/httpmethod"
+	"sluice/internal/iolock"
 	"sluice/internal/progress"
 	"sluice/mailbox"
 )
@@ -43,7 +43,7 @@ type transfer struct {
 	saved chan struct{} // closed when saveDatabase has returned err
 	err   error
 
-	mu       sync.Mutex // guards what follows, for the request that feeds it and the one that takes over
+	mu       iolock.Mutex // guards what follows, for the request that feeds it and the one that takes over
 	received int64
 	sum      hash.Hash32
 	owner    *http.Request // whose bytes count; nil: nobody's

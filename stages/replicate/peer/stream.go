@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"sync"
 	"syscall"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/internal/iolock"
 )
 
 // kind is one of the two streams between two members, in each direction.
@@ -42,7 +43,7 @@ type stream struct {
 
 	honoursTerms bool // fixed: the request had headerProposalTerm
 
-	mu     sync.Mutex // guards what follows, for the two lanes and close
+	mu     iolock.Mutex // guards what follows, for the two lanes and close
 	at     position
 	out    gather
 	bufs   net.Buffers

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"sluice/internal/iolock"
 	"sluice/internal/periodic"
 	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
@@ -77,7 +78,7 @@ type guard struct {
 
 	listMu sync.Mutex // also held for a change of watchers, so that EachWatcher can read them during a send
 
-	sending  sync.Mutex // serializes sends on the stream, and guards the rest
+	sending  iolock.Mutex // serializes sends on the stream, and guards the rest
 	table    permissions
 	watchers map[int64]*grant
 	ended    int     // how many of watchers have ended
