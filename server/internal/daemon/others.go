@@ -21,6 +21,9 @@ func (d *Daemon) newOthersProbe() *elsewhere.Probe {
 }
 
 // clientDialTLS returns the configuration for dialing a client URL with this member's own certificate.
+//
+// It does not verify the other member. No flag names the CA of the servers' certificates, because --trusted-ca-file is
+// for those of clients. The probe sends no secret, and its answer only decides whether to send clients elsewhere.
 func (d *Daemon) clientDialTLS() *tls.Config {
 	o, err := tlsOptions(d.cfg, d.cfg.ClientTLS)
 	if err != nil {
@@ -30,7 +33,7 @@ func (d *Daemon) clientDialTLS() *tls.Config {
 	if t := d.cfg.ClientTLS; t.ClientCertFile != "" {
 		o.CertFile, o.KeyFile = t.ClientCertFile, t.ClientKeyFile
 	}
-	config, err := tlsconfig.Client(o, d.cfg.ClientAutoTLS && o.TrustedCAFile == "")
+	config, err := tlsconfig.Client(o, true)
 	if err != nil {
 		return nil // the defaults; the listener reports unusable files
 	}
