@@ -1,17 +1,15 @@
 package deterministic
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"flag"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
+
+	"sluice/tests/testkit/mutation"
 )
 
 var _ = flag.Bool("mutants", false, "check that the search finds removed safeguards; builds a binary for each")
@@ -238,30 +236,11 @@ func (m mutant) expectFound(t *testing.T, test string, flags ...string) {
 	t.Logf("%s", found)
 }
 
-// overlay writes the changed source files and returns the argument for the go command's -overlay flag. It fails
-// unless each old text occurs exactly once in its file.
+// overlay returns the argument for the go command's -overlay flag.
 func (m mutant) overlay(t *testing.T) string {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	replaced := map[string]string{}
+	var changes []mutation.Change
 	for m := &m; m != nil; m = m.also {
-		original, err := filepath.Abs(filepath.Join("..", "..", m.file))
-		check(err)
-		source, err := os.ReadFile(original)
-		check(err)
-		if n := bytes.Count(source, []byte(m.old)); n != 1 {
-			t.Fatalf("%s contains %q %d times, want once: update the mutant", m.file, m.old, n)
-		}
-		replaced[original] = filepath.Join(t.TempDir(), "mutant.go")
-		check(os.WriteFile(replaced[original], bytes.Replace(source, []byte(m.old), []byte(m.new), 1), 0o600))
+		changes = append(changes, mutation.Change{File: m.file, Old: m.old, New: m.new})
 	}
-	overlay := filepath.Join(t.TempDir(), "overlay.json")
-	text, err := json.Marshal(map[string]map[string]string{"Replace": replaced})
-	check(err)
-	check(os.WriteFile(overlay, text, 0o600))
-	return overlay
+	return mutation.Overlay(t, changes...)
 }

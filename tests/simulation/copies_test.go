@@ -90,7 +90,7 @@ func (s *sim) readAfterCopies(ctx context.Context, n *node, acknowledged map[str
 			if err != nil {
 				return err
 			}
-			s.count("reads after going back to copies", 1)
+			s.count(countAgreed, 1)
 			for _, found := range got.Kvs {
 				if due[string(found.Key)] == found.ModRevision {
 					delete(due, string(found.Key))

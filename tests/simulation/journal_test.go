@@ -16,7 +16,7 @@ type outcome struct {
 	Failure string
 	History []string       // the faults, the operator's steps and their visible effects
 	Virtual time.Duration  // that has passed
-	Counts  map[string]int // of log messages, of metrics and of what the clients have done
+	Counts  map[string]int // of what the mechanisms and the clients have done
 }
 
 // journal collects the outcome, and writes the log of the simulation and of all its members.
@@ -35,9 +35,7 @@ func newJournal(log io.Writer, finish func(outcome)) *journal {
 	encoding.EncodeTime = func(t time.Time, e zapcore.PrimitiveArrayEncoder) { e.AppendString(j.at(t)) }
 	core := zapcore.NewCore(zapcore.NewConsoleEncoder(encoding), zapcore.Lock(zapcore.AddSync(log)), zap.InfoLevel)
 	j.log = zap.New(core, zap.Hooks(func(e zapcore.Entry) error {
-		if e.LoggerName != "simulation" {
-			j.count(e.Message, 1)
-		}
+		j.countEvidence(e.Message, 1)
 		return nil
 	}))
 	return j

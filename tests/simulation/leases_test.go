@@ -155,7 +155,7 @@ func (h *leaseHolder) renew(ctx context.Context, batch []*lease) {
 			l.excused = l.excused || s.excusesRenewal(err)
 		case ttl > 0:
 			l.renewed, l.until, l.excused = sent, sent.Add(time.Duration(ttl)*time.Second), false
-			s.count("renewals", 1)
+			s.count(countRenewals, 1)
 		default:
 			s.judgeLoss(l)
 			h.leases = slices.DeleteFunc(h.leases, func(x *lease) bool { return x == l })
@@ -191,9 +191,9 @@ func (s *sim) excusesRenewal(err error) bool {
 
 // judgeLoss fails the run if a lease has ended before its time, or although etcd would have kept it.
 func (s *sim) judgeLoss(l *lease) {
-	s.count("leases lost", 1)
+	s.count(countLosses, 1)
 	s.checkNotEarly(l, time.Now())
-	if !l.excused && s.health.disturbances == 0 && s.health.disturbedAt.Before(l.renewed.Add(-outageMax)) {
+	if !l.excused && !s.disturbedSince(l.renewed.Add(-outageMax)) {
 		s.fail(leaseLives, "lease %x is lost. It was last renewed at %s, and no fault has delayed its client since",
 			l.id, s.at(l.renewed))
 	}

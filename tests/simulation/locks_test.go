@@ -124,7 +124,7 @@ func (c *contender) begin(all []*contender) {
 		}
 	}
 	c.heldSince = now
-	s.count("holds", 1)
+	s.count(countHolds, 1)
 }
 
 func (c *contender) String() string {

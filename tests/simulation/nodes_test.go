@@ -151,8 +151,10 @@ func (s *sim) judgeExit(n *node, err error) {
 		return
 	}
 	s.note("%s exits: %v", n, err)
-	var suspect, leaving, troubled bool
-	s.locked(func() { suspect, leaving, troubled = n.suspect || s.rolledBack, n.leaving, n.troubles > 0 })
+	var suspect, leaving, stalled bool
+	s.locked(func() {
+		suspect, leaving, stalled = n.suspect || s.rolledBack, n.leaving, s.disturbedSince(time.Now().Add(-outageMax))
+	})
 	switch {
 	case errors.Is(err, embed.ErrRestart):
 	case suspect:
@@ -163,7 +165,7 @@ func (s *sim) judgeExit(n *node, err error) {
 		// Like etcd, it joins only if it reaches the cluster, and if its flags list today's members.
 		time.Sleep(time.Second)
 		_ = within(context.Background(), attemptTimeout, func(ctx context.Context) error { return s.updateFlags(ctx, n) })
-	case troubled && errors.Is(err, context.DeadlineExceeded): // a fault has held its stop up
+	case stalled && (cluster.GaveUpOnDisk(err) || errors.Is(err, context.DeadlineExceeded)):
 	default:
 		s.fail(troubleEnds, "%s has its data, but exits: %v", n, err)
 	}

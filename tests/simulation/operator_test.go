@@ -86,7 +86,7 @@ func (s *sim) maintain(faulty context.Context, _ dice, n *node) {
 			_, err = snapshot.Recv()
 		}
 		if errors.Is(err, io.EOF) {
-			s.count("snapshots saved", 1)
+			s.count(countSnapshots, 1)
 		}
 		return err
 	})

@@ -131,6 +131,10 @@ func (s *sim) isUnexpected(f findings.Finding) bool {
 		return s.health.voters >= 3
 	case condition.Quota, condition.EarlyCompaction:
 		return s.bulk.quotaBytes == 0
+	case condition.Slow: // a new WAL segment takes several syncs in a row
+		return 4*(s.commit+s.delay) < findings.SlowAbove
+	case condition.Unlisted: // the operator does not restart the old members after adding one
+		return !slices.ContainsFunc(s.all(), func(n *node) bool { return n.joiner })
 	case condition.PrefixQuota:
 		return s.bulk.dataBytes == 0
 	}

@@ -74,6 +74,10 @@ func (s *sim) disturb() (end func()) {
 	return s.during(func(by int) { s.health.disturbances, s.health.disturbedAt = s.health.disturbances+by, time.Now() })
 }
 
+func (s *sim) disturbedSince(t time.Time) bool {
+	return s.health.disturbances > 0 || s.health.disturbedAt.After(t)
+}
+
 func (n *node) healthy() bool { return n.troubles == 0 && !n.recovering && !n.full }
 
 func (s *sim) startReferee(ctx context.Context, running *sync.WaitGroup) {

@@ -47,7 +47,7 @@ func (s *sim) callRegister(client int, mix *traffic.Mix, c conn, timeout time.Du
 	o.Return = int64(s.elapsed())
 	if err == nil {
 		o.Outcome = history.Known
-		s.count("calls", 1)
+		s.count(countCalls, 1)
 	}
 	if err == nil || o.Request.Kind != history.Get {
 		s.recorder.Operation(o)

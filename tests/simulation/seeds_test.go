@@ -18,6 +18,7 @@ import (
 
 	"sluice/tests/simulation/cluster"
 	"sluice/tests/testkit/longtest"
+	"sluice/tests/testkit/optional"
 )
 
 var (
@@ -25,6 +26,11 @@ var (
 	timesFlag = flag.Int("times", 1, "run each seed this often")
 	forFlag   = flag.Duration("for", 0, "run new seeds for this long")
 )
+
+func TestMain(m *testing.M) {
+	optional.Tests("mutants", "TestSeedsFindKnownFaults")
+	m.Run()
+}
 
 // TestSeeds runs worlds, and fails if one of them breaks a promise.
 func TestSeeds(t *testing.T) {
@@ -123,14 +129,4 @@ func keepLog(seed uint64, dir string) string {
 		return err.Error()
 	}
 	return "The log of all members is in " + kept.Name()
-}
-
-func mechanismReport(counts map[string]int) string {
-	var lines []string
-	for name, n := range counts {
-		lines = append(lines, fmt.Sprintf("%s %d", name, n))
-	}
-	slices.Sort(lines)
-	_ = os.WriteFile("/tmp/notes/counts", []byte(strings.Join(lines, "\n")), 0o600)
-	return ""
 }

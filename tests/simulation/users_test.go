@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -139,7 +140,7 @@ func (u *user) live(faulty, watching context.Context, d dice) {
 	if !sleep(faulty, 4*(s.commit+s.delay)+upTo(d, time.Second)) || u.revoke(faulty, way) != nil {
 		return
 	}
-	s.count("revocations", 1)
+	s.count(countRevoked, 1)
 	if !returns {
 		u.tryEverywhere(watching, u.change)
 	}
@@ -169,7 +170,7 @@ func (u *user) write(ctx context.Context, value string) error {
 func (u *user) watch(ctx context.Context, c conn) {
 	done := func() {}
 	defer func() { done() }()
-	_ = watch(ctx, c, &pb.WatchCreateRequest{Key: []byte(u.key())}, func(r *pb.WatchResponse) error {
+	err := watch(ctx, c, &pb.WatchCreateRequest{Key: []byte(u.key())}, func(r *pb.WatchResponse) error {
 		if r.Created && r.Canceled {
 			return errCanceled
 		}
@@ -189,6 +190,9 @@ func (u *user) watch(ctx context.Context, c conn) {
 		}
 		return nil
 	})
+	if err != nil && strings.Contains(err.Error(), "authentication has changed") {
+		u.sim.count(countRechecks, 1)
+	}
 }
 
 func (u *user) got(how string, value []byte) {

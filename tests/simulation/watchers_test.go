@@ -50,7 +50,10 @@ func (s *sim) follow(ctx context.Context, c conn, w *watcher) {
 				change.Key, next = strings.TrimPrefix(change.Key, registerPrefix), change.Revision+1
 			}
 			record.Responses = append(record.Responses, response)
-			s.count("watch events", len(response.Changes))
+			if response.Progress {
+				s.count(countProgress, 1)
+			}
+			s.count(countEvents, len(response.Changes))
 		}
 		s.locked(func() { w.next = next })
 		return cancellation(r)

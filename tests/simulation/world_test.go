@@ -122,7 +122,7 @@ func (w *world) drawSettings(d dice) {
 	sometimes(0.1, "--corrupt-check-time=20s --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true")
 	sometimes(0.3, "--auto-compaction-mode=%s", pick(d, "periodic --auto-compaction-retention=10s", "quota"))
 	sometimes(0.3, "--admission-shares=prefix=%s:%s", bulkPrefix,
-		pick(d, "weight=20", "bytes-per-second=256KiB", "read-bytes-per-second=1MiB", "keys-max=10"))
+		pick(d, "weight=20", "bytes-per-second=64KiB", "read-bytes-per-second=64KiB", "keys-max=10"))
 	if d.chance(0.3) {
 		for _, mailbox := range strings.Fields("propose system replicate persist apply watch expire backend") {
 			sometimes(0.5, "--mailbox-%s=%d", mailbox, scale(d, 1, 16))

@@ -58,7 +58,8 @@ func (c jsonConn) post(ctx context.Context, method string, body []byte) (io.Read
 		Stream *jsonError `json:"error"`
 	}
 	text, _ := io.ReadAll(response.Body) // the status is reported in any case
-	if _ = json.Unmarshal(text, &failure); failure.Stream != nil && failure.Stream.Code != codes.OK {
+	_ = json.Unmarshal(text, &failure)
+	if failure.Stream != nil && failure.Stream.Code != codes.OK {
 		failure.jsonError = *failure.Stream
 	}
 	if failure.Code == codes.OK {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -91,9 +92,20 @@ func (p *Process) finish(err error) {
 		if p.killed.Load() {
 			p.err = ErrKilled
 			p.crashed.putBack(p.member.Dir)
+			return
+		}
+		p.files.detach()
+		p.clock.detach()
+		if GaveUpOnDisk(err) { // its goroutines still hold the locks of the old files
+			p.member.Restore(readImage(p.member.Dir, ""))
 		}
 	})
 	close(p.done)
+}
+
+// GaveUpOnDisk reports whether a process has exited without waiting for a stalled stage.
+func GaveUpOnDisk(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "shutdown timed out")
 }
 
 // Ready is closed once the member has joined a quorum and serves clients.

@@ -15,17 +15,22 @@ const (
 	bufferBytes = 256 << 10
 	// segmentBytes is the most that arrives at once on a throttled link, so that its reader sees steady progress.
 	segmentBytes = 8 << 10
+	// alertBytes is the size up to which a write never waits. crypto/tls writes an alert in Close, which net/http calls
+	// under a mutex, and testing/synctest does not advance its clock while a goroutine waits for that mutex.
+	alertBytes = 32
 )
 
 // segment is bytes in transit. One without bytes is the end of the stream.
 type segment struct {
-	data []byte
-	due  time.Time
+	data    []byte
+	due     time.Time
+	inPause bool // of its sender
 }
 
 // pipe is one direction of a connection.
 type pipe struct {
 	link     *link
+	sender   *Process
 	segments []segment
 	bytes    int
 	finished bool // the last segment is the end
@@ -37,6 +42,7 @@ func (p *pipe) push(s segment) {
 	if n := len(p.segments); n > 0 && p.segments[n-1].due.After(s.due) {
 		s.due = p.segments[n-1].due
 	}
+	s.inPause = p.sender.pauses > 0
 	p.segments, p.bytes = append(p.segments, s), p.bytes+len(s.data)
 	if len(p.segments) == 1 {
 		p.readable.wake()
@@ -52,9 +58,14 @@ func (p *pipe) hasten(by time.Time) {
 	}
 }
 
-// next returns when the first segment arrives, or the zero time if there is none or its link holds it.
+// holds reports whether a fault of the link or a pause of the sender keeps s from arriving.
+func (p *pipe) holds(s segment) bool {
+	return p.link.held() && s.due.After(p.link.heldSince) || s.inPause && p.sender.pauses > 0
+}
+
+// next returns when the first segment arrives, or the zero time if there is none or it is held.
 func (p *pipe) next() time.Time {
-	if len(p.segments) == 0 || p.link.held() && p.segments[0].due.After(p.link.heldSince) {
+	if len(p.segments) == 0 || p.holds(p.segments[0]) {
 		return time.Time{}
 	}
 	return p.segments[0].due
@@ -70,8 +81,8 @@ func (p *pipe) ended() bool {
 	if !p.finished {
 		return false
 	}
-	due := p.segments[len(p.segments)-1].due
-	return !due.After(time.Now()) && (!p.link.held() || !due.After(p.link.heldSince))
+	last := p.segments[len(p.segments)-1]
+	return !last.due.After(time.Now()) && !p.holds(last)
 }
 
 // take moves the bytes that have arrived to b.
@@ -115,7 +126,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	mu.Lock()
 	defer mu.Unlock()
 	for {
-		if err := c.check("read", &c.readDeadline); err != nil || len(b) == 0 {
+		c.process.awaitResume()
+		if err := c.check("read", c.readDeadline); err != nil || len(b) == 0 {
 			return 0, err
 		}
 		if !c.in.arrived() {
@@ -133,7 +145,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for {
-		if err := c.check("write", &c.writeDeadline); err != nil || written == len(b) {
+		if err := c.check("write", c.writeDeadline); err != nil || written == len(b) {
 			return written, err
 		}
 		if c.in.ended() { // no connection is ever half closed
@@ -143,7 +155,10 @@ func (c *conn) Write(b []byte) (written int, err error) {
 		if c.out.link.BytesPerSecond > 0 {
 			size = min(size, segmentBytes)
 		}
-		if size == 0 {
+		if len(b) <= alertBytes {
+			size = len(b)
+		}
+		if size <= 0 {
 			c.out.writable.wait(&n.mu, earlier(time.Now().Add(time.Second), c.writeDeadline), nil)
 			continue
 		}
@@ -152,9 +167,8 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	}
 }
 
-// check waits while the process is paused, and returns why a call cannot proceed.
-func (c *conn) check(op string, deadline *time.Time) error {
-	c.process.awaitResume()
+// check returns why a call cannot proceed.
+func (c *conn) check(op string, deadline time.Time) error {
 	switch {
 	case c.failure != nil:
 		return c.opError(op, c.failure)

@@ -35,13 +35,19 @@ func (n *Network) Start(host netip.Addr) *Process {
 	return &Process{net: n, host: host}
 }
 
-// Pause blocks the calls of the process until resume is called. Its host still accepts connections and buffers bytes.
+// Pause blocks the reads of the process and holds its writes, until resume is called. Its host still accepts
+// connections and buffers bytes.
 func (p *Process) Pause() (resume func()) {
 	change := func(by int) {
 		p.net.mu.Lock()
 		defer p.net.mu.Unlock()
 		p.pauses += by
 		p.net.changed.wake()
+		for c := range p.net.conns {
+			if c.in.sender == p {
+				c.in.readable.wake()
+			}
+		}
 	}
 	change(1)
 	return func() { change(-1) }
@@ -145,7 +151,7 @@ func (p *Process) connect(ctx context.Context, to netip.AddrPort) (*conn, error)
 	}
 	n.lastPort++
 	from := netip.AddrPortFrom(p.host, 1<<15|n.lastPort)
-	out, in := &pipe{link: there}, &pipe{link: back}
+	out, in := &pipe{link: there, sender: p}, &pipe{link: back, sender: l.process}
 	client := &conn{process: p, local: from, remote: to, in: in, out: out}
 	server := &conn{process: l.process, local: to, remote: from, in: out, out: in}
 	n.conns[client], n.conns[server] = struct{}{}, struct{}{}

@@ -97,10 +97,12 @@ func TestOnlyACutStopsNewConnections(t *testing.T) {
 	})
 }
 
-func TestWriteWaitsForAPausedReader(t *testing.T) {
+func TestPauseHoldsBothDirectionsAndAFullBufferHoldsWrites(t *testing.T) {
 	connected(t, func(p pair) {
 		time.AfterFunc(time.Minute, p.b.Pause())
 		p.transfer(p.client, p.server, 1, time.Minute)
+		time.AfterFunc(time.Minute, p.b.Pause())
+		p.transfer(p.server, p.client, 1, time.Minute)
 		p.want(p.client.SetWriteDeadline(time.Now().Add(time.Second)), nil)
 		n, err := p.client.Write(make([]byte, 2*bufferBytes))
 		p.want(err, os.ErrDeadlineExceeded)

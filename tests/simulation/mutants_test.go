@@ -1,0 +1,108 @@
+package simulation
+
+import (
+	"cmp"
+	"flag"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"sluice/tests/testkit/mutation"
+)
+
+var _ = flag.Bool("mutants", false, "check that ordinary seeds find the faults that releases have had")
+
+// mutant brings a known fault back. No scenario is written for it.
+type mutant struct {
+	name    string
+	breaks  promise
+	seed    uint64 // that usually finds it
+	changes []mutation.Change
+}
+
+func mutants() []mutant {
+	return []mutant{{
+		name: "a returning member outruns its compactions", breaks: quorumServes, seed: 1,
+		changes: []mutation.Change{
+			{File: "stages/apply/backlog.go", Old: "if !s.backlog.waiting.Load() {", New: "if true {"},
+			{File: "stages/apply/batch.go", Old: " && !batches[len(batches)-1].(Batch).Missed", New: " && true"},
+		},
+	}, {
+		name: "each renewal after an election waits for a commit", breaks: leaseLives, seed: 1,
+		changes: []mutation.Change{
+			{File: "stages/expire/core_checkpoint.go", Old: "c.clock.monotonic(limit-grace-l.ttl*second)", New: "math.MinInt64"},
+			{File: "stages/expire/core_checkpoint.go", Old: "lateRenewalsMax = 8", New: "lateRenewalsMax = 1 << 30"},
+		},
+	}, {
+		name: "all holds of a lease have the same key", breaks: oneHolder, seed: 1,
+		changes: []mutation.Change{{File: "server/rpc/internal/concurrency/key.go", Old: "if !p.unique {", New: "if true {"}},
+	}, {
+		name: "a lagging member obeys a deleted administrator", breaks: revokedStays, seed: 1,
+		changes: []mutation.Change{{
+			File: "server/rpc/identity.go", Old: "\t\treturn nil\n\t}\n\treturn s.barrierForWrite(ctx)", New: "}\nreturn nil",
+		}},
+	}, {
+		name: "a member that restarts before its first entry joins again", breaks: troubleEnds, seed: 1,
+		changes: []mutation.Change{{
+			File: "runtime/start/bootstrap/recover.go", Old: "if s.HardState.IsZero() && (s.LastIndex() == 0 ||",
+			New: "if (s.HardState.IsZero() || !c.NewCluster) && (s.LastIndex() == 0 ||",
+		}},
+	}, {
+		name: "a stream stays open without its revoked watcher", breaks: neverStale, seed: 1,
+		changes: []mutation.Change{
+			{File: "server/rpc/internal/watchsend/guard.go", Old: "len(g.watchers) && !g.shared {", New: "-1 {"},
+		},
+	}, {
+		name: "a start does not compare its history", breaks: membersAgree, seed: 1,
+		changes: []mutation.Change{
+			{File: "runtime/start/compare/worker.go", Old: "if w.cfg.Wanted {", New: "if false {"},
+			{
+				File: "stages/replicate/core_contradiction.go", Old: "index, term := m.GetIndex(), m.GetLogTerm()",
+				New: "if true {\nreturn false\n}\nindex, term := m.GetIndex(), m.GetLogTerm()",
+			},
+		},
+	}, {
+		name: "a leader renews from the state of its earlier term", breaks: leaseLives, seed: 1,
+		changes: []mutation.Change{{
+			File: "runtime/adapters.go", Old: "term != 0 && s.m.replicate.LeaderTerm() == term",
+			New: "s.m.replicate.LeaderTerm() != 0",
+		}},
+	}}
+}
+
+func TestEveryMutantMatchesTheSource(t *testing.T) {
+	for _, m := range mutants() {
+		t.Run(m.name, func(t *testing.T) { mutation.Overlay(t, m.changes...) })
+	}
+}
+
+// TestSeedsFindKnownFaults searches from each mutant's seed on, or from -seed, for five minutes or for -for.
+func TestSeedsFindKnownFaults(t *testing.T) {
+	for _, m := range mutants() {
+		t.Run(m.name, func(t *testing.T) {
+			program := filepath.Join(t.TempDir(), "mutant.test")
+			build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-o", program,
+				"-overlay", mutation.Overlay(t, m.changes...))
+			if output, err := build.CombinedOutput(); err != nil {
+				t.Fatalf("%v\n%s", err, output)
+			}
+			var tried []uint64
+			began, found := time.Now(), false
+			seeds := seedsFrom(cmp.Or(*seedFlag, m.seed), cmp.Or(*forFlag, 5*time.Minute))
+			search(t, program, seeds, func(seed uint64, o outcome, dir string) bool {
+				tried, found = append(tried, seed), o.Broken == m.breaks
+				if found {
+					t.Logf("found after %d seeds and %v: seed %d, %s", len(tried), round(time.Since(began)), seed, o.Failure)
+				} else if o.Broken != "" {
+					t.Logf("%s\n%s", report(seed, o), keepLog(seed, dir))
+				}
+				return !found
+			})
+			if !found {
+				t.Errorf("none of the seeds from %d to %d breaks the promise that %s", slices.Min(tried), slices.Max(tried), m.breaks)
+			}
+		})
+	}
+}
