@@ -11,24 +11,20 @@ import (
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/traces"
 	"sluice/tests/testkit/wait"
-	"sluice/tracing"
-	"sluice/tracing/metrics"
 )
 
 func TestAReturningMemberDoesNotStretchTheTracesOfItsAbsence(t *testing.T) {
-	for name, leave := range map[string]func(*tracedCluster, *member) (back func()){
-		"restarted": func(c *tracedCluster, m *member) func() {
+	for name, leave := range map[string]func(*tracedScene, *member) (back func()){
+		"restarted": func(c *tracedScene, m *member) func() {
 			c.stop(m)
-			m.cfg.Metrics = metrics.New(false)
-			return func() { c.start(m) }
+			return m.start
 		},
-		"partitioned": func(c *tracedCluster, m *member) func() { c.net.Isolate(m.id()); return c.net.Heal },
+		"partitioned": func(c *tracedScene, m *member) func() { c.isolate(m); return c.heal },
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, p := t.TempDir(), newPlan(1)
-			p.members = 3
+			p := tracedPlan(3, samplingFlag(sampleAll), "--trace-slow=0", "--trace-spans-per-second=10000")
 			bubble.Test(t, func(t *testing.T) {
-				c := startTraced(t, dir, p, tracing.Config{Samples: 1_000_000, Spans: 10_000})
+				c := startTraced(t, p)
 				members := c.leaderFirst()
 				kv, absent := pb.NewKVClient(c.connect(members[1])), members[2]
 				put := func(key string) {
@@ -48,10 +44,10 @@ func TestAReturningMemberDoesNotStretchTheTracesOfItsAbsence(t *testing.T) {
 					t.Errorf("%d traces", len(all))
 				}
 				for _, trace := range all {
-					want := trace.Longest(members[1].name, "put").Attributes["key"] == "back"
-					got := slices.ContainsFunc(trace, func(s traces.Span) bool { return s.Member == absent.name })
+					want := trace.Longest(members[1].Name, "put").Attributes["key"] == "back"
+					got := slices.ContainsFunc(trace, func(s traces.Span) bool { return s.Member == absent.Name })
 					if err := c.wholeOrMarked(trace); err != nil || got != want {
-						t.Fatalf("spans of %s: %t; %v\n%v", absent.name, got, err, trace)
+						t.Fatalf("spans of %s: %t; %v\n%v", absent.Name, got, err, trace)
 					}
 				}
 			})

@@ -3,6 +3,7 @@ package scenarios
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -11,11 +12,8 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"sluice/tests/testkit/simnet"
+	"sluice/internal/sleep"
 	"sluice/tests/testkit/traces"
-	"sluice/tracing"
-	"sluice/tracing/metrics"
-	"sluice/tracing/otlp"
 )
 
 // collector keeps the spans of all members.
@@ -34,9 +32,9 @@ func (c *collector) set(delay time.Duration, failing bool) {
 
 func (c *collector) Shutdown(context.Context) error { return nil }
 
-func (c *collector) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan) error {
+func (c *collector) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	c.mu.Lock()
-	defer time.Sleep(c.delay)
+	defer sleep.For(ctx, c.delay)
 	defer c.mu.Unlock()
 	if c.failing {
 		return errors.New("the collector is down")
@@ -70,56 +68,49 @@ func (c *collector) requests() (list []traces.Trace) {
 	return list
 }
 
-// tracedCluster is a running cluster whose members export to one collector.
-type tracedCluster struct {
-	*cluster
-	collector collector
+// tracedScene is a running cluster whose members export to one collector.
+type tracedScene struct {
+	*scene
+	collector *collector
 }
 
-// startTraced starts members that are about a millisecond apart. Each gets a tracer like cfg.
-func startTraced(t *testing.T, dir string, p plan, cfg tracing.Config) *tracedCluster {
-	p.faults, p.queue = simnet.Faults{DelayMin: 500 * time.Microsecond, DelayMax: 2 * time.Millisecond}, 4096
-	c := &tracedCluster{cluster: newCluster(t, dir, p), collector: collector{traces: map[string]traces.Trace{}}}
-	var running sync.WaitGroup
-	for _, m := range c.all() {
-		m.disk.delay(time.Millisecond)
-		m.cfg.Metrics = metrics.New(false)
-		exporter, err := otlp.New(otlp.Config{Instance: m.name, SpanExporter: &c.collector, Metrics: m.cfg.Metrics.Trace})
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.Name, cfg.Buffer, cfg.Metrics, cfg.Beat = m.name, exporter.Buffer(), m.cfg.Metrics.Trace, m.cfg.Heartbeat
-		m.cfg.Tracer, m.cfg.TrailBytes = tracing.NewTracer(cfg), ringBytes
-		running.Go(func() { _ = m.cfg.Tracer.Run(t.Context()) })
-		running.Go(func() { _ = exporter.Run(t.Context()) })
+const (
+	slowAbove   = 100 * time.Millisecond
+	tracedDelay = time.Millisecond // from one member to another
+	// ringBytes is the size of each ring buffer under a memory limit of 128 MiB.
+	ringBytes = 192 << 10
+	// sampleAll is the sampling rate that traces every call.
+	sampleAll = 1_000_000
+)
+
+func samplingFlag(rate int) string { return fmt.Sprint("--distributed-tracing-sampling-rate=", rate) }
+
+// tracedPlan traces only slow and failed calls, unless flags say otherwise.
+func tracedPlan(members int, flags ...string) plan {
+	return plan{
+		members: members, delay: tracedDelay, sync: time.Millisecond, segmentBytes: 1 << 20,
+		flags: append([]string{
+			fmt.Sprint("--trace-slow=", slowAbove), "--trace-queued=0", "--trace-spans-per-second=1000",
+			fmt.Sprint("--trace-ring-bytes=", ringBytes), "--disk-stall-max=1s",
+		}, flags...),
 	}
-	t.Cleanup(running.Wait)
-	t.Cleanup(c.close)
-	c.up()
-	if c.err != nil {
-		t.Fatal(c.err)
-	}
+}
+
+func startTraced(t *testing.T, p plan) *tracedScene {
+	c := &tracedScene{collector: &collector{traces: map[string]traces.Trace{}}}
+	p.exporter = c.collector
+	c.scene = startScene(t, p)
 	time.Sleep(time.Second)
 	return c
 }
 
-// ringBytes is the size of each ring buffer under a memory limit of 128 MiB.
-const ringBytes = 192 << 10
-
-// count adds up a counter over all members. With a label, it takes only the series that have this value first.
-func (c *tracedCluster) count(name, label string) (sum int) {
-	for _, m := range c.all() {
-		families, err := m.cfg.Metrics.Registry().Gather()
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		for _, family := range families {
-			for _, series := range family.GetMetric() {
-				if family.GetName() == name && (label == "" || series.GetLabel()[0].GetValue() == label) {
-					sum += int(series.GetCounter().GetValue())
-				}
-			}
+// totals adds up each series over all members.
+func (c *tracedScene) totals() samples {
+	sums := samples{}
+	for _, m := range c.members {
+		for series, value := range c.metrics(m) {
+			sums[series] += value
 		}
 	}
-	return sum
+	return sums
 }

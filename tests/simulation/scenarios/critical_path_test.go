@@ -2,22 +2,11 @@ package scenarios
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/simnet"
-	"sluice/tracing"
 )
-
-// leaderFirst returns all members, beginning with the leader.
-func (c *tracedCluster) leaderFirst() []*member {
-	members := c.all()
-	i := slices.Index(members, c.leader())
-	members[0], members[i] = members[i], members[0]
-	return members
-}
 
 func TestTheCriticalPathRunsThroughTheSyncThatAPutWaitedFor(t *testing.T) {
 	type millis = []time.Duration
@@ -43,27 +32,26 @@ func TestTheCriticalPathRunsThroughTheSyncThatAPutWaitedFor(t *testing.T) {
 		"five through a follower":      {millis{1, 1, 300, 150, 450}, 1, 1, 3},
 		"five far apart":               {millis{1, 20, 60, 100, 140}, 120, 0, 2},
 	} {
-		for _, samples := range []int{1_000_000, 0} {
+		for _, samples := range []int{sampleAll, 0} {
 			t.Run(fmt.Sprint(name, "/", samples), func(t *testing.T) {
-				dir, p := t.TempDir(), newPlan(1)
-				p.members = len(c.syncs)
+				longUnless(t, name, "the faster follower", "the called follower far away")
+				p := tracedPlan(len(c.syncs), samplingFlag(samples))
+				if samples == 0 {
+					p.flags = append(p.flags, "--trace-slow=1ms")
+				}
 				bubble.Test(t, func(t *testing.T) {
-					cfg := tracing.Config{Slow: slowAbove, Samples: samples, Spans: 1000}
-					if samples == 0 {
-						cfg.Slow = time.Millisecond
-					}
-					cluster := startTraced(t, dir, p, cfg)
-					members, oneWay := cluster.leaderFirst(), c.rtt*time.Millisecond/2
-					cluster.net.Set(simnet.Faults{DelayMin: oneWay, DelayMax: oneWay + time.Millisecond})
+					scene := startTraced(t, p)
+					members := scene.leaderFirst()
+					scene.addDelay(c.rtt*time.Millisecond/2 - tracedDelay/2)
 					for i, m := range members {
-						m.disk.delay(c.syncs[i] * time.Millisecond)
+						m.Disk.SetLatency(c.syncs[i] * time.Millisecond)
 					}
-					trace := cluster.tracePut(members[c.through])
+					trace := scene.tracePut(members[c.through])
 					path := trace.CriticalPath()
 					for i, m := range members {
-						got := path[trace.Longest(m.name, "fsync").ID]
+						got := path[trace.Longest(m.Name, "fsync").ID]
 						if i == c.want && got < c.syncs[i]*time.Millisecond*9/10 || i != c.want && got > 0 {
-							t.Errorf("%v of the path are in the sync of %s", got, m.name)
+							t.Errorf("%v of the path are in the sync of %s", got, m.Name)
 						}
 					}
 					if err := trace.Check(); err != nil || t.Failed() {

@@ -14,7 +14,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"sluice/server/rpc"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/longtest"
@@ -29,42 +28,37 @@ var (
 const (
 	renewedTTL, abandonedTTL = time.Minute, 10 * time.Minute
 	commitLatency            = 30 * time.Millisecond
+	native, grpcGo           = "native", "grpc-go" // values of --transport
 )
 
 // habit is how a client renews its leases: one at a time, in one loop, without repeating a call that fails.
 type habit struct {
 	period    time.Duration
-	transport rpc.Transport
+	transport string
 	follower  bool
 }
 
 // etcd keeps such a client's leases, because its renewals need no commit and each election restarts the TTL.
 func TestLoopKeepsItsLeasesThroughElections(t *testing.T) {
-	habits := []habit{{48 * time.Second, rpc.TransportGRPC, true}}
-	if longtest.Enabled() {
-		habits = append(habits,
-			habit{20 * time.Second, rpc.TransportNative, true}, habit{20 * time.Second, rpc.TransportGRPC, false},
-			habit{30 * time.Second, rpc.TransportGRPC, true}, habit{30 * time.Second, rpc.TransportNative, false},
-			habit{48 * time.Second, rpc.TransportNative, false}, habit{58 * time.Second, rpc.TransportNative, true})
-	}
-	for _, h := range habits {
+	longtest.Only(t)
+	for _, h := range []habit{
+		{20 * time.Second, native, true}, {20 * time.Second, grpcGo, false},
+		{30 * time.Second, grpcGo, true}, {30 * time.Second, native, false},
+		{48 * time.Second, grpcGo, true}, {48 * time.Second, native, false}, {58 * time.Second, native, true},
+	} {
 		t.Run(fmt.Sprintf("%v,%s,follower=%t", h.period, h.transport, h.follower), func(t *testing.T) {
-			dir, p := t.TempDir(), quietPlan()
-			p.transport = h.transport
 			bubble.Test(t, func(t *testing.T) {
-				c := startQuiet(t, dir, p)
-				defer c.close()
-				renewThroughElections(t, c, h)
+				renewThroughElections(t, startScene(t, quietPlan("--transport="+h.transport)), h)
 			})
 		})
 	}
 }
 
-func renewThroughElections(t *testing.T, c *cluster, h habit) {
+func renewThroughElections(t *testing.T, c *scene, h habit) {
 	clients := map[*member]*clientv3.Client{}
-	for _, m := range c.all() {
-		m.disk.delay(commitLatency)
-		clients[m] = c.clientOf(m)
+	for _, m := range c.members {
+		m.Disk.SetLatency(commitLatency)
+		clients[m] = c.client(m)
 	}
 	ids := grantLeases(t, clients[c.leader()], *renewedFlag, renewedTTL)
 	abandoned := grantLeases(t, clients[c.leader()], 1, abandonedTTL)[0]
@@ -72,22 +66,24 @@ func renewThroughElections(t *testing.T, c *cluster, h habit) {
 	var loop sync.WaitGroup
 	defer loop.Wait()
 	defer cancel()
+	var through *member
+	var chosen time.Time
 	loop.Go(func() {
 		h.renew(ctx, t, ids, func() *clientv3.Client {
-			if h.follower {
-				return clients[c.follower()]
+			if time.Since(chosen) >= time.Second || !through.running() { // finding the leader is costly
+				through, chosen = h.choose(c), time.Now()
 			}
-			return clients[c.leader()]
+			return clients[through]
 		})
 	})
 
 	began := time.Now()
 	for n := range *electionsFlag {
 		wait.Advance(time.Until(began.Add(time.Duration(n)*time.Minute + 50*time.Second)))
-		if leader := c.leader(); n%2 == 0 {
-			testkit.Check(t, leader.process().MoveLeader(ctx, c.follower().id()))
+		if n%2 == 0 {
+			c.moveLeader()
 		} else {
-			c.kill(leader, true)
+			c.leader().kill()
 			wait.Advance(3 * time.Second)
 			c.up()
 		}
@@ -100,7 +96,14 @@ func renewThroughElections(t *testing.T, c *cluster, h habit) {
 		t.Errorf("the abandoned lease has %d s left after %v", left.TTL, end)
 	}
 	wait.Advance(2 * renewedTTL)
-	testkit.Check(t, c.err)
+}
+
+// choose returns the member that the client calls.
+func (h habit) choose(c *scene) *member {
+	if h.follower {
+		return c.follower()
+	}
+	return c.leader()
 }
 
 // renew runs until ctx ends or a lease is lost.
@@ -130,17 +133,14 @@ func (h habit) renew(ctx context.Context, t *testing.T, ids []clientv3.LeaseID, 
 
 // With one commit for each, the last renewals on a stream would come too late.
 func TestLateRenewalsOnAStreamShareTheirCommits(t *testing.T) {
-	for _, transport := range []rpc.Transport{rpc.TransportNative, rpc.TransportGRPC} {
-		dir, p := t.TempDir(), quietPlan()
-		p.transport = transport
+	for _, transport := range longtest.Pick([]string{native}, []string{native, grpcGo}) {
 		bubble.Test(t, func(t *testing.T) {
-			c := startQuiet(t, dir, p)
-			defer c.close()
-			client := c.clientOf(c.leader()) // a follower after the transfer
+			c := startScene(t, quietPlan("--transport="+transport))
+			client := c.client(c.leader()) // a follower after the transfer
 			ids := grantLeases(t, client, 1000, renewedTTL)
-			testkit.Check(t, c.leader().process().MoveLeader(t.Context(), c.follower().id()))
+			c.moveLeader()
 			wait.Advance(renewedTTL * 9 / 10)
-			before := c.leader().process().AppliedIndex()
+			before := c.status(c.leader()).RaftAppliedIndex
 			stream, err := pb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(t.Context())
 			testkit.Check(t, err)
 			for _, id := range ids {
@@ -151,7 +151,7 @@ func TestLateRenewalsOnAStreamShareTheirCommits(t *testing.T) {
 					t.Fatalf("%s: a renewal got %v, %v", transport, got, err)
 				}
 			}
-			if entries := c.leader().process().AppliedIndex() - before; entries == 0 || entries > 20 {
+			if entries := c.status(c.leader()).RaftAppliedIndex - before; entries == 0 || entries > 20 {
 				t.Errorf("%s: %d entries for %d renewals", transport, entries, len(ids))
 			}
 		})

@@ -47,75 +47,84 @@ func (w *overwriter) write(bytes int) {
 // A follower that has missed as much of the log as is kept, with compactions, needs no larger file than its peers. No
 // call fails under a quota of 1.5 times their files, and no snapshot is sent.
 func TestReturningFollowerStaysWithinTheQuota(t *testing.T) {
-	for _, valueBytes := range []int{100, 100_000} {
+	for _, valueBytes := range longtest.Pick([]int{100_000}, []int{100, 100_000}) {
 		for _, absence := range longtest.Pick([]string{"stopped"}, []string{"stopped", "partitioned"}) {
 			t.Run(fmt.Sprint(valueBytes, " bytes, ", absence), func(t *testing.T) {
-				dir := t.TempDir()
 				bubble.Test(t, func(t *testing.T) {
-					c := startQuiet(t, dir, quietPlan())
-					defer c.close()
-					returnUnderQuota(t, c, valueBytes, absence == "stopped")
+					returnUnderQuota(t, valueBytes, absence == "stopped")
 				})
 			})
 		}
 	}
 }
 
-func returnUnderQuota(t *testing.T, c *cluster, valueBytes int, stopped bool) {
+func returnUnderQuota(t *testing.T, valueBytes int, stopped bool) {
 	const dataBytes = 4 << 20
+	p := quietPlan()
+	c := startScene(t, p)
 	leader, absent := c.leader(), c.follower()
 	w := &overwriter{
-		t: t, client: c.clientOf(leader), keys: dataBytes / (valueBytes + 20), value: strings.Repeat("v", valueBytes),
+		t: t, client: c.client(leader), keys: dataBytes / (valueBytes + 20), value: strings.Repeat("v", valueBytes),
 		compactBytes: dataBytes / 2,
 	}
 	w.write(2 * dataBytes)
+	c.checkNoSnapshot(absent)
 	c.stop(absent)
-	peerBytes, _, _ := leader.process().DBSize()
-	absent.cfg.QuotaBytes = peerBytes * 3 / 2
+	peerBytes := c.status(leader).DbSize
+	quota := peerBytes * 3 / 2
+	absent.flags = append(absent.flags, fmt.Sprint("--quota-backend-bytes=", quota))
 	if !stopped {
 		c.up()
-		c.net.Isolate(absent.id())
+		c.isolate(absent)
 	}
-	w.write(int(peerBytes+c.plan.segment) * 9 / 10)
+	w.write(int(peerBytes+p.segmentBytes) * 9 / 10)
 
-	c.net.Heal()
+	c.heal()
 	if stopped {
-		c.start(absent)
+		absent.start()
 	}
-	testkit.Check(t, c.err)
 	for range 30 {
 		w.write(1)
 		wait.Advance(100 * time.Millisecond)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	through := c.clientOf(absent)
+	through := c.client(absent)
 	_, err := through.Put(ctx, "k", "v")
 	testkit.Check(t, err)
 
-	total, _, quota := absent.process().DBSize()
-	t.Logf("the file has %d KiB, and the leader's had %d", total>>10, peerBytes>>10)
-	if alarms := absent.process().Tables().Alarms; total >= quota || len(alarms) > 0 {
-		t.Errorf("%d bytes under a quota of %d; alarms: %v", total, quota, alarms)
+	status := c.status(absent)
+	t.Logf("the file has %d KiB, and the leader's had %d", status.DbSize>>10, peerBytes>>10)
+	alarms, err := through.AlarmList(ctx)
+	testkit.Check(t, err)
+	if status.DbSize >= quota || status.DbSizeQuota != quota || len(alarms.Alarms) > 0 {
+		t.Errorf("%d bytes under a quota of %d; alarms: %v", status.DbSize, status.DbSizeQuota, alarms.Alarms)
 	}
-	if absent.snapshots.Load() > 0 {
-		t.Error("the follower got a snapshot")
+	c.checkNoSnapshot(absent)
+	c.checkHashes()
+}
+
+// checkNoSnapshot fails if the current process of m has begun to receive a snapshot.
+func (s *scene) checkNoSnapshot(m *member) {
+	found := s.metrics(m)
+	for _, outcome := range []string{"success", "failures", "inflights_total"} {
+		if found.count("etcd_network_snapshot_receive_"+outcome, "") > 0 {
+			s.t.Errorf("%s got a snapshot: %s", m.Name, outcome)
+		}
 	}
-	testkit.Check(t, c.sameHashes())
 }
 
 // Raft delivers the entries since the last snapshot again. They write nothing, so they must not wait for the
 // compaction.
 func TestRestartDuringACompactionDoesNotWaitForIt(t *testing.T) {
-	dir, p := t.TempDir(), quietPlan()
+	p := quietPlan("--compaction-batch-limit=1", "--compaction-sleep-interval=1m")
 	p.members = 1
 	bubble.Test(t, func(t *testing.T) {
-		c := newCluster(t, dir, p)
-		defer c.close()
-		m := c.all()[0]
-		m.cfg.CompactionRecordsMax, m.cfg.CompactionPause = 1, time.Minute
-		c.up()
-		w := &overwriter{t: t, client: c.clientOf(m), keys: 4, value: strings.Repeat("v", 100_000), compactBytes: 1 << 30}
+		c := startScene(t, p)
+		m := c.members[0]
+		w := &overwriter{
+			t: t, client: c.client(m), keys: 4, value: strings.Repeat("v", 100_000), compactBytes: 1 << 30,
+		}
 		w.write(6 << 20)
 		got, err := w.client.Get(t.Context(), "k")
 		testkit.Check(t, err)
@@ -123,9 +132,8 @@ func TestRestartDuringACompactionDoesNotWaitForIt(t *testing.T) {
 		testkit.Check(t, err)
 		c.stop(m)
 		c.up()
-		testkit.Check(t, c.err)
 		wait.Advance(5 * time.Second)
-		if _, inUse, _ := m.process().DBSize(); inUse < 5<<20 {
+		if inUse := c.status(m).DbSizeInUse; inUse < 5<<20 {
 			t.Errorf("only %d bytes are in use: the compaction has ended before the member served", inUse)
 		}
 	})

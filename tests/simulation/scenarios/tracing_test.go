@@ -3,6 +3,7 @@ package scenarios
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,38 +15,34 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/traces"
-	"sluice/tracing"
 )
 
-const slowAbove = 100 * time.Millisecond
+var (
+	seedsFlag = flag.Int("seeds", longtest.Pick(1, 6), "seeds of TestTracesAreWholeOrMarkedAndCountedExactly")
+	seedFlag  = flag.Uint64("seed", 1, "first seed")
+)
 
-// connect returns a connection to one member. Unlike etcd's client, it never repeats a call.
-func (c *tracedCluster) connect(m *member) *grpc.ClientConn {
-	conn, err := grpc.NewClient("passthrough:///"+m.at, grpc.WithContextDialer(c.dial),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() { _ = conn.Close() })
-	return conn
-}
+func (s *scene) any(rng *rand.Rand) *member { return s.members[rng.IntN(len(s.members))] }
 
-// tracingFaults each last for up to three seconds. A member that is cut off with a stalled disk stands for a paused one.
-var tracingFaults = []func(c *tracedCluster, rng *rand.Rand){
-	func(c *tracedCluster, rng *rand.Rand) { c.any(rng).disk.delay(time.Duration(rng.IntN(500e6))) },
-	func(c *tracedCluster, rng *rand.Rand) { c.any(rng).disk.delay(time.Duration(rng.Int64N(7e9))) },
-	func(c *tracedCluster, _ *rand.Rand) { c.net.Isolate(c.leader().id()) },
-	func(c *tracedCluster, rng *rand.Rand) {
+func pause(rng *rand.Rand, most time.Duration) { time.Sleep(time.Duration(rng.Int64N(int64(most)))) }
+
+// tracingFaults each last for up to three seconds. A member that is cut off with a stalled disk stands for a paused
+// one.
+var tracingFaults = []func(c *tracedScene, rng *rand.Rand){
+	func(c *tracedScene, rng *rand.Rand) { c.any(rng).Disk.SetLatency(time.Duration(rng.IntN(500e6))) },
+	func(c *tracedScene, rng *rand.Rand) { c.any(rng).Disk.SetLatency(time.Duration(rng.Int64N(7e9))) },
+	func(c *tracedScene, _ *rand.Rand) { c.isolate(c.leader()) },
+	func(c *tracedScene, rng *rand.Rand) {
 		m := c.any(rng)
-		m.disk.delay(2 * time.Second)
-		c.net.Isolate(m.id())
+		m.Disk.SetLatency(2 * time.Second)
+		c.isolate(m)
 	},
-	func(c *tracedCluster, rng *rand.Rand) { c.collector.set(time.Duration(rng.Int64N(4e9)), false) },
-	func(c *tracedCluster, _ *rand.Rand) { c.collector.set(0, true) },
+	func(c *tracedScene, rng *rand.Rand) { c.collector.set(time.Duration(rng.Int64N(4e9)), false) },
+	func(c *tracedScene, _ *rand.Rand) { c.collector.set(0, true) },
 }
 
 // tracedLoad is what the clients of a generated load have seen.
@@ -79,36 +76,51 @@ func (l *tracedLoad) run(ctx context.Context, conn *grpc.ClientConn, rng *rand.R
 func TestTracesAreWholeOrMarkedAndCountedExactly(t *testing.T) {
 	for seed := *seedFlag; seed < *seedFlag+uint64(*seedsFlag); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			dir := t.TempDir()
-			bubble.Test(t, func(t *testing.T) { runTracedLoad(t, dir, newPlan(seed)) })
+			bubble.Test(t, func(t *testing.T) { runTracedLoad(t, seed) })
 		})
 	}
 }
 
-func runTracedLoad(t *testing.T, dir string, p plan) {
-	rng := p.rng
-	cfg := tracing.Config{
-		Slow: slowAbove, Samples: 1_000_000, Spans: []int{400, 10_000_000}[rng.IntN(2)],
-		QueueBytes: []int64{1 << 20, 64 << 20}[rng.IntN(2)], QueueSpans: []int64{0, 1000}[rng.IntN(2)],
+func drawTracedPlan(seed uint64, rng *rand.Rand) plan {
+	p := tracedPlan(3+2*rng.IntN(2), samplingFlag(sampleAll))
+	p.delay, p.segmentBytes = time.Duration(500+rng.IntN(1500))*time.Microsecond, 16<<10+rng.Int64N(1<<20)
+	set := func(name string, values ...any) { // to one of the values, where nil is the default
+		if value := values[rng.IntN(len(values))]; value != nil {
+			p.flags = append(p.flags, fmt.Sprint("--", name, "=", value))
+		}
 	}
-	c := startTraced(t, dir, p, cfg)
+	set("snapshot-count", 20+rng.IntN(500))
+	set("snapshot-catchup-entries", 5+rng.IntN(300))
+	for _, mailbox := range strings.Fields("propose system replicate persist apply watch expire backend") {
+		set("mailbox-"+mailbox, 1, 1+rng.IntN(16), nil)
+	}
+	set("raft-log-bytes", nil, "4KiB", "64KiB")
+	set("raft-unsynced-bytes", []string{"2KiB", "16MiB", "16MiB", "0"}[seed%4])
+	set("disk-stall-max", []string{"0s", "1s", "1s"}[seed%3])
+	set("trace-spans-per-second", 400, 10_000_000)
+	set("trace-span-queue", nil, 1000)
+	set("memory-limit", "64MiB", nil) // the least, which leaves about 1 MiB for the queue of traces
+	return p
+}
+
+func runTracedLoad(t *testing.T, seed uint64) {
+	rng := rand.New(rand.NewPCG(seed, 4))
+	c := startTraced(t, drawTracedPlan(seed, rng))
 	var load tracedLoad
 	var clients sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
-	for n := range 4 + rng.Uint64N(16) {
+	for n := range 4 + rng.Uint64N(longtest.Pick[uint64](1, 16)) {
 		conn := c.connect(c.any(rng))
-		clients.Go(func() { load.run(ctx, conn, rand.New(rand.NewPCG(p.seed, n))) })
+		clients.Go(func() { load.run(ctx, conn, rand.New(rand.NewPCG(seed, n))) })
 	}
 	for range 4 {
-		tracingFaults[rng.IntN(len(tracingFaults)-int(p.seed%2))](c, rng)
+		tracingFaults[rng.IntN(len(tracingFaults)-int(seed%2))](c, rng)
 		pause(rng, 3*time.Second)
-		for _, m := range c.all() {
-			if used := m.cfg.Tracer.MemoryBytes(); used > cfg.QueueBytes+16*ringBytes {
-				t.Errorf("tracing holds %d bytes on %s", used, m.name)
-			}
-			m.disk.delay(time.Millisecond)
+		for _, m := range c.members {
+			c.checkMemory(m)
+			m.Disk.SetLatency(time.Millisecond)
 		}
-		c.net.Heal()
+		c.heal()
 		c.collector.set(0, false)
 		pause(rng, time.Second)
 	}
@@ -118,11 +130,22 @@ func runTracedLoad(t *testing.T, dir string, p plan) {
 	c.checkTraces(&load)
 }
 
-func (c *tracedCluster) checkTraces(load *tracedLoad) {
+// checkMemory allows tracing its queue, which is half of its budget, and 16 ring buffers.
+func (c *tracedScene) checkMemory(m *member) {
+	found := c.metrics(m)
+	used := found.count("sluice_memory_used_bytes", "tracing")
+	queueBytes := found.count("sluice_memory_budget_bytes", "tracing") / 2
+	if used == 0 || used > queueBytes+16*ringBytes {
+		c.t.Errorf("tracing holds %d bytes on %s, with a queue of %d", used, m.Name, queueBytes)
+	}
+}
+
+func (c *tracedScene) checkTraces(load *tracedLoad) {
+	count := c.totals().count
 	const requests, dropped = "sluice_trace_requests_total", "sluice_trace_dropped_total"
 	// A failed export takes parts of traces with it, and a member whose queue is nearly full drops its parts. No other
 	// member can know that, so such traces are only counted.
-	lostParts := c.count(dropped, "collector") + c.count(dropped, "span_queue") - c.count(requests, "span_queue")
+	lostParts := count(dropped, "collector") + count(dropped, "span_queue") - count(requests, "span_queue")
 	roots, broken := 0, 0
 	for _, trace := range c.collector.requests() {
 		if slices.ContainsFunc(trace, func(s traces.Span) bool { return s.Attributes["rpc.method"] != "" }) {
@@ -136,21 +159,21 @@ func (c *tracedCluster) checkTraces(load *tracedLoad) {
 		}
 	}
 	c.t.Logf("%d calls, %d slow, %d exported, %d incomplete", load.calls.Load(), load.slow.Load(), roots, broken)
-	if all, exported := c.count(requests, ""), c.count(requests, "exported"); all != int(load.calls.Load()) ||
+	if all, exported := count(requests, ""), count(requests, "exported"); all != int(load.calls.Load()) ||
 		exported != roots || roots == 0 {
 		c.t.Errorf("the members counted %d calls, and %d as exported", all, exported)
 	}
-	if slow := c.count("sluice_slow_requests_total", ""); slow != int(load.slow.Load()) {
+	if slow := count("sluice_slow_requests_total", ""); slow != int(load.slow.Load()) {
 		c.t.Errorf("the members counted %d slow calls", slow)
 	}
-	if n := c.count(dropped, "fault"); n > 0 {
+	if n := count(dropped, "fault"); n > 0 {
 		c.t.Errorf("%d traces could not be built", n)
 	}
 }
 
 var errPartLost = errors.New("a part is neither there nor marked")
 
-func (c *tracedCluster) wholeOrMarked(trace traces.Trace) error {
+func (c *tracedScene) wholeOrMarked(trace traces.Trace) error {
 	root, roots := trace.Root()
 	if roots != 1 || root.Attributes["rpc.method"] == "" {
 		return fmt.Errorf("%w: a span has no parent", errPartLost)
@@ -164,11 +187,11 @@ func (c *tracedCluster) wholeOrMarked(trace traces.Trace) error {
 	case root.Failed || a["raft.index"] == "" && a["raft.read_index"] == "":
 		return nil // it may not have left this member
 	}
-	for _, m := range c.all() {
+	for _, m := range c.members {
 		if !slices.ContainsFunc(trace, func(s traces.Span) bool {
-			return s.Member == m.name || strings.Contains(s.Attributes["sluice.missing"], m.name)
+			return s.Member == m.Name || strings.Contains(s.Attributes["sluice.missing"], m.Name)
 		}) {
-			return fmt.Errorf("%w: that of %s", errPartLost, m.name)
+			return fmt.Errorf("%w: that of %s", errPartLost, m.Name)
 		}
 	}
 	return nil
@@ -196,22 +219,22 @@ func TestASlowSyncShowsOnItsMemberAndOnTheCriticalPath(t *testing.T) {
 		"a timeout in a stall":         {follower, []int{follower}, 20 * time.Second, true, 0},
 		"a timeout of the quorum":      {leader, []int{follower, other}, 20 * time.Second, true, ample},
 	} {
-		for _, samples := range []int{1_000_000, 0} {
+		for _, samples := range []int{sampleAll, 0} {
 			if samples == 0 && !c.critical {
 				continue // the request is fast, and has no trace
 			}
 			t.Run(fmt.Sprint(name, "/", samples), func(t *testing.T) {
-				dir, p := t.TempDir(), newPlan(1)
-				p.members, p.unsynced = 3, c.unsynced
+				longUnless(t, name, "the serving leader", "a timeout of the quorum")
+				p := tracedPlan(3, samplingFlag(samples), fmt.Sprint("--raft-unsynced-bytes=", c.unsynced))
 				bubble.Test(t, func(t *testing.T) {
-					cluster := startTraced(t, dir, p, tracing.Config{Slow: slowAbove, Samples: samples, Spans: 1000})
-					members := cluster.leaderFirst()
+					scene := startTraced(t, p)
+					members := scene.leaderFirst()
 					var slow []string
 					for _, i := range c.slow {
-						members[i].disk.delay(c.delay)
-						slow = append(slow, members[i].name)
+						members[i].Disk.SetLatency(c.delay)
+						slow = append(slow, members[i].Name)
 					}
-					checkSlowSync(t, cluster.tracePut(members[c.through]), slow, c.delay, c.critical)
+					checkSlowSync(t, scene.tracePut(members[c.through]), slow, c.delay, c.critical)
 				})
 			})
 		}
@@ -219,13 +242,13 @@ func TestASlowSyncShowsOnItsMemberAndOnTheCriticalPath(t *testing.T) {
 }
 
 // tracePut puts a key, ends the disks' delays and returns the only trace.
-func (c *tracedCluster) tracePut(through *member) traces.Trace {
+func (c *tracedScene) tracePut(through *member) traces.Trace {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	time.AfterFunc(900*time.Millisecond, cancel)
 	_, _ = pb.NewKVClient(c.connect(through)).Put(ctx, &pb.PutRequest{Key: []byte("key")}) // the trace has the outcome
 	<-ctx.Done()
-	for _, m := range c.all() {
-		m.disk.delay(0)
+	for _, m := range c.members {
+		m.Disk.SetLatency(0)
 	}
 	time.Sleep(20 * time.Second)
 	all := c.collector.requests()

@@ -14,14 +14,13 @@ import (
 
 // item is one thing on its way: an encoded message, the news of a death or of a removal, or the end of a transfer.
 type item struct {
-	data      []byte
-	snapFrom  *Node // whose database goes with a MsgSnap
-	gone      uint64
-	removed   bool
-	snapshot  peer.SnapshotStatus
-	to        uint64
-	due       time.Time
-	overtakes bool
+	data     []byte
+	snapFrom *Node // whose database goes with a MsgSnap
+	gone     uint64
+	removed  bool
+	snapshot peer.SnapshotStatus
+	to       uint64
+	due      time.Time
 }
 
 // link is the way from one member to another.
@@ -35,12 +34,9 @@ func newLink(to *Node) *link { return &link{to: to, wake: make(chan struct{}, 1)
 
 func (l *link) full(most int) bool { return len(l.queue) >= most }
 
-// put adds it to the end, or before the end if it overtakes. The network's mu is held.
+// put adds it to the end. The network's mu is held.
 func (l *link) put(it item) {
 	l.queue = append(l.queue, it)
-	if n := len(l.queue); it.overtakes && n > 1 && l.queue[n-2].gone == 0 {
-		l.queue[n-1], l.queue[n-2] = l.queue[n-2], l.queue[n-1]
-	}
 	select {
 	case l.wake <- struct{}{}:
 	default:

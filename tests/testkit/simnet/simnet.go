@@ -18,10 +18,8 @@ import (
 
 // Faults are what every way does to messages.
 type Faults struct {
-	Loss     float64       // of a message, 0 to 1
 	DelayMin time.Duration // of a message on its way
 	DelayMax time.Duration
-	Reorder  float64 // chance that a message overtakes the one before it, 0 to 1
 }
 
 // Net is the network. Every method may be called by any goroutine.
@@ -210,13 +208,13 @@ func (n *Node) Answer(answers map[string]func(question []byte) ([]byte, error)) 
 // errUnanswered is a call that nobody answers.
 var errUnanswered = errors.New("simnet: peer is unreachable")
 
-// Call puts a question to another member, on the caller's goroutine; ways that lose messages lose calls as well.
+// Call puts a question to another member, on the caller's goroutine; a way that is cut loses calls as well.
 func (n *Node) Call(ctx context.Context, to uint64, name string, question []byte) ([]byte, error) {
 	net := n.net
 	net.mu.Lock()
 	dest := net.nodes[to]
 	lost := dest == nil || !dest.started || dest.closed || net.dead[to] || net.cut[[2]uint64{n.id, to}] ||
-		net.cut[[2]uint64{to, n.id}] || net.random.Float64() < net.faults.Loss
+		net.cut[[2]uint64{to, n.id}]
 	net.mu.Unlock()
 	if lost {
 		<-ctx.Done()
@@ -255,7 +253,7 @@ func (n *Node) Send(to uint64, msgs []*raftpb.Message) (refused []*raftpb.Messag
 		if l.full(net.queueMax) {
 			return msgs[i:]
 		}
-		if net.cut[[2]uint64{n.id, to}] || net.random.Float64() < net.faults.Loss {
+		if net.cut[[2]uint64{n.id, to}] {
 			if m.GetType() == raftpb.MsgSnap {
 				n.report(item{snapshot: peer.SnapshotFailed, to: to}, transferFails)
 			}
@@ -277,7 +275,7 @@ func (n *Node) item(m *raftpb.Message) item {
 	if more := net.faults.DelayMax - net.faults.DelayMin; more > 0 {
 		delay += time.Duration(net.random.Int64N(int64(more)))
 	}
-	it := item{data: data, due: time.Now().Add(delay), overtakes: net.random.Float64() < net.faults.Reorder}
+	it := item{data: data, due: time.Now().Add(delay)}
 	if m.GetType() == raftpb.MsgSnap {
 		it.snapFrom = n
 	}
@@ -325,11 +323,4 @@ func (n *Node) transfer(ctx context.Context, from *Node, m *raftpb.Message) peer
 		return peer.SnapshotFailed
 	}
 	return peer.SnapshotDelivered
-}
-
-// Passes says whether a message from one member would reach the other now.
-func (n *Net) Passes(from, to uint64) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return !n.cut[[2]uint64{from, to}] && !n.dead[to]
 }

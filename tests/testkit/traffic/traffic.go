@@ -30,9 +30,6 @@ type Config struct {
 	Leases   int           // held at once
 	LeaseTTL int64         // seconds
 	Seed     uint64
-	// Stale makes reads serializable and judges them as linearizable all the same: a planted fault, which the
-	// judge must find.
-	Stale bool
 }
 
 // Traffic is the running clients.
@@ -177,7 +174,7 @@ func (t *Traffic) report(err error) { t.mu.Lock(); t.faults = append(t.faults, e
 
 // work is one client: operations of all kinds, one after the other.
 func (t *Traffic) work(ctx context.Context, id int, c *clientv3.Client) {
-	mix := Mix{Rand: rand.New(rand.NewPCG(t.cfg.Seed, uint64(id))), Keys: t.cfg.Keys, Value: t.value, Stale: t.cfg.Stale}
+	mix := Mix{Rand: rand.New(rand.NewPCG(t.cfg.Seed, uint64(id))), Keys: t.cfg.Keys, Value: t.value}
 	pace := time.NewTicker(t.cfg.Interval)
 	defer pace.Stop()
 	for {
