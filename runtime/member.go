@@ -294,6 +294,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			AppendBytesMax:      m.cfg.PeerBytes,
 			ApplyBytesMax:       m.cfg.ApplyBytes,
 			ApplyingBytesMax:    m.cfg.ApplyingBytes,
+			QuotaBytes:          m.cfg.QuotaBytes,
 			UncommittedBytesMax: m.cfg.backstop(),
 		},
 		Boot: replicate.Boot{

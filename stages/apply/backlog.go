@@ -17,9 +17,13 @@ const (
 // nearly all that the member has missed, and could exceed a quota that its peers are far from. So apply takes no
 // further batch until the compactions that it has passed are committed, which lets new records reuse their pages.
 //
-// Only missed entries count. A member that keeps up never waits, however long a compaction takes.
+// A follower cannot always tell that it has missed entries: a link or a stall may have held up those that were sent in
+// time. So it also waits once any entries have used up much of the room under its quota. With room to spare, a member
+// that keeps up never waits, however long a compaction takes.
 type backlog struct {
-	bytes   int64       // of missed entries, applied while a compaction was unfinished
+	// The bytes that were applied while a compaction was unfinished: of missed entries, and of all that came from a leader.
+	missed, followed int64
+
 	waiting atomic.Bool // apply writes, and the compactor reads
 }
 
@@ -29,20 +33,29 @@ func (s *Stage) noteMissed(batches []Message, first uint64) {
 	if !s.compacting && len(s.finished) == 0 {
 		return
 	}
+	follows := s.cfg.LeaderTerm() == 0
 	for _, m := range batches {
 		b := m.(Batch)
 		for _, e := range b.Entries {
-			if b.Missed && e.GetIndex() >= first {
-				s.backlog.bytes += int64(len(e.Data)) + putOverhead
+			if e.GetIndex() < first {
+				continue
+			}
+			bytes := int64(len(e.Data)) + putOverhead
+			if b.Missed {
+				s.backlog.missed += bytes
+			}
+			if follows {
+				s.backlog.followed += bytes
 			}
 		}
 	}
-	total, _ := s.cfg.Backend.Size()
-	allowed := total / backlogShare
+	total, inUse := s.cfg.Backend.Size()
+	allowed, cramped := total/backlogShare, false
 	if quota := s.cfg.QuotaBytes; quota > 0 {
 		allowed = min(allowed, max(quota-total, 0)/4)
+		cramped = s.backlog.followed > max((quota-inUse)/4, backlogBytesMin)
 	}
-	s.backlog.waiting.Store(s.backlog.bytes > max(allowed, backlogBytesMin))
+	s.backlog.waiting.Store(cramped || s.backlog.missed > max(allowed, backlogBytesMin))
 }
 
 // awaitsCompaction reports whether apply must take no further batch. A member that leads or is stopping receives no
@@ -63,6 +76,6 @@ func (s *Stage) awaitsCompaction() bool {
 
 // clear lets apply go on, once every compaction is committed.
 func (b *backlog) clear() {
-	b.bytes = 0
+	b.missed, b.followed = 0, 0
 	b.waiting.Store(false)
 }

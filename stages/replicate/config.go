@@ -31,6 +31,7 @@ type Settings struct {
 	LogBytesMax         int64  // (64 MiB) of entries in memory, as far as they are applied, --raft-log-bytes
 	AppendBytesMax      int64  // (64 MiB) waiting for the disk, above which a follower drops MsgApp
 	ApplyBytesMax       int64  // (no limit) committed but not applied, above which it does so too
+	QuotaBytes          int64  // (none) of the database; see applyingBytes
 	ApplyingBytesMax    int64  // (AppendBytesMax) committed but not applied; see applyingBytes and paces
 	UnsyncedBytesMax    int64  // (none) applied before this member has synced them, --raft-unsynced-bytes
 	BacklogBytes        int64  // (64 MiB) --raft-uncommitted-bytes: from there on propose waits for apply
@@ -92,9 +93,14 @@ func (s Settings) inflightBytes() uint64 {
 }
 
 // applyingBytes limits the entries that apply has not acknowledged. Apply copies each of them several times, so a
-// memory limit that lowers ApplyingBytesMax lowers this too.
+// memory limit that lowers ApplyingBytesMax lowers this too. So does a small quota, because apply can wait for a
+// compaction only between two batches.
 func (s Settings) applyingBytes() uint64 {
-	return uint64(max(min(s.ApplyingBytesMax, applyingBytesMax), messageBytesMax))
+	bytes := min(s.ApplyingBytesMax, applyingBytesMax)
+	if s.QuotaBytes > 0 {
+		bytes = min(bytes, s.QuotaBytes/16)
+	}
+	return uint64(max(bytes, messageBytesMax))
 }
 
 // Metrics of the stage; missing ones are discarded.
