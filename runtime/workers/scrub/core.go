@@ -105,10 +105,11 @@ type core struct {
 	sawMismatch bool // in the current pass
 
 	// As a member that needs a pass.
-	wanted  bool
-	askAt   time.Time
-	backoff time.Duration
-	present int // members that were announced at the last tick
+	disputed []uint64 // the members that reported in the last round with a mismatch
+	wanted   bool
+	askAt    time.Time
+	backoff  time.Duration
+	present  int // members that were announced at the last tick
 
 	// As the leader.
 	token   uint64 // the last one used
@@ -140,6 +141,9 @@ func (c *core) tick(s *situation) {
 	c.observe(s)
 	if s.precautionary && len(s.announced) > c.present { // a member that has returned may decide
 		c.wanted, c.askAt, c.backoff = true, s.now, 0
+	}
+	if c.status.mismatch && slices.ContainsFunc(c.disputed, s.membership.lacks) { // it may be the one that differed
+		c.disputed, c.wanted, c.askAt, c.backoff = nil, true, s.now, 0
 	}
 	c.present = len(s.announced)
 	if c.wanted && s.leader != 0 && s.quorate() && !s.now.Before(c.askAt) {
@@ -206,6 +210,10 @@ func (c *core) conclude(s *situation, v *verdict) {
 	c.sawMismatch = j.mismatch || c.sawMismatch && !v.Round.first()
 	if j.mismatch {
 		c.status.mismatch, c.self.failed, c.out.mismatch = true, false, v
+		c.disputed = nil
+		for _, r := range v.Reports {
+			c.disputed = append(c.disputed, r.Member)
+		}
 	}
 	// The verdict on an earlier round is void: this member has since voted as an unfenced one.
 	if own := v.reportOf(c.id); own != nil && own.Token == c.response.Token {

@@ -209,6 +209,20 @@ func TestOutvotedMemberIsFencedWithItsReason(t *testing.T) {
 	}
 }
 
+func TestMismatchEndsSoonAfterTheOutvotedMemberIsRemoved(t *testing.T) {
+	c := newCluster(3, testInterval)
+	c.members[2].alter = changedValue
+	c.run(testInterval + time.Minute)
+	c.members = c.members[:2]
+	c.run(time.Minute)
+	c.expectRounds(t, 0, 1, 1, 1, 2, 0, 1, 2)
+	for i, m := range c.members {
+		if m.status.mismatch {
+			t.Errorf("member %d: %+v", i, m.status)
+		}
+	}
+}
+
 func TestMemberWithAnotherMembershipIsToldToStop(t *testing.T) {
 	c := newCluster(3, testInterval)
 	m, odd := c.members[2], membership{Voters: []uint64{3}}

@@ -70,6 +70,10 @@ func (m membership) equal(o membership) bool {
 	return slices.Equal(m.Voters, o.Voters) && slices.Equal(m.Learners, o.Learners)
 }
 
+func (m membership) lacks(id uint64) bool {
+	return !slices.Contains(m.Voters, id) && !slices.Contains(m.Learners, id)
+}
+
 func (m membership) majority() int { return len(m.Voters)/2 + 1 }
 
 // countVoters returns the number of voters among ids.
