@@ -15,6 +15,7 @@ func (b *spanBuilder) peerWrite(p *pendingPart) {
 		}
 	}
 	b.begin(p.context)
+	b.ids.word(p.term) // a repeated proposal can reach a member once in each term
 	first := cmp.Or(story.Append.In, story.Persist.In, story.Apply.In, p.since)
 	c := course{at: first, end: first, pieces: b.pieces}
 	for _, out := range [...]int64{story.Append.Out, story.Persist.Out, story.Commit.Out, story.Apply.Out} {
