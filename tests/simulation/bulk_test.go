@@ -24,11 +24,11 @@ const recordOverhead = 100 // about what a key costs beside its value
 func drawBulkLoad(d dice) bulkLoad {
 	b := bulkLoad{valueBytes: scale[int64](d, 10, 1<<20)}
 	record := b.valueBytes + recordOverhead
-	b.dataBytes = max(min(scale[int64](d, 512<<10, 3<<20), 4000*record), 2*record)
-	b.bytesPerSecond = min(b.dataBytes/scale[int64](d, 3, 20), 500*record)
-	if d.chance(0.6) {
+	b.dataBytes = max(min(scale[int64](d, 512<<10, 2<<20), 4000*record), 2*record)
+	b.bytesPerSecond = min(b.dataBytes/scale[int64](d, 2, 8), 1000*record)
+	if d.chance(0.7) {
 		// The file holds the data, the history since the last compaction but one, and partly filled pages.
-		b.quotaBytes = 2<<20 + b.dataBytes*scale[int64](d, 35, 50)/10 + 2*b.requestBytes()
+		b.quotaBytes = 1<<20 + b.dataBytes*scale[int64](d, 30, 45)/10 + 2*b.requestBytes()
 	}
 	return b
 }

@@ -20,12 +20,9 @@ type fault struct {
 
 func (f fault) String() string { return f.name }
 
-const crashAtStart = "crash at start"
-
 func faults() []fault {
 	return []fault{
 		{"kill", kill},
-		{crashAtStart, kill}, // and see afterStart
 		{"power loss", func(s *sim, d dice, n *node) (string, func()) { return n.Name + " loses power", s.cutPower(d, n) }},
 		{"power loss of all", blackout},
 		{"pause", pause},
@@ -66,19 +63,15 @@ func (s *sim) startFaults(faulty context.Context, loops *sync.WaitGroup) {
 	for i := range min(s.faultLoops, 100*len(s.faults)) {
 		d := s.dice("faults %d", i)
 		loops.Go(func() {
-			for sleep(faulty, upTo(d, s.faultGap)) {
+			for sleep(faulty, upTo(d, s.gapMax)) {
 				s.inject(faulty, d, pick(d, s.faults...), s.victim(d))
 			}
 		})
 	}
 }
 
-// inject lets a fault last from a moment to most of a minute.
 func (s *sim) inject(faulty context.Context, d dice, f fault, n *node) {
-	lasts := scale(d, 200*time.Millisecond, 45*time.Second)
-	if d.chance(0.3) {
-		lasts = upTo(d, 45*time.Second)
-	}
+	lasts := upTo(d, s.troubleMax)
 	began := time.Now()
 	description, end := f.begin(s, d, n)
 	s.note("%s, from %s for %v", description, s.at(began), round(lasts))
@@ -88,7 +81,7 @@ func (s *sim) inject(faulty context.Context, d dice, f fault, n *node) {
 
 // victim draws a member, and prefers the leader.
 func (s *sim) victim(d dice) *node {
-	n, wantsLeader := pick(d, s.all()...), d.chance(0.3)
+	n, wantsLeader := pick(d, s.all()...), d.chance(0.4)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if wantsLeader && s.health.leader != nil {
@@ -97,16 +90,19 @@ func (s *sim) victim(d dice) *node {
 	return n
 }
 
-// afterStart may crash a process that has just started, if the world has that fault.
-func (s *sim) afterStart(faulty context.Context, n *node) {
-	if !slices.ContainsFunc(s.faults, func(f fault) bool { return f.name == crashAtStart }) || n.dice.chance(0.5) {
+// mayCrash may kill a process during one of its first syncs, each of which is a step of its start.
+func (s *sim) mayCrash(faulty context.Context, n *node, p *cluster.Process) {
+	if !s.crashLoops || n.dice.chance(0.5) {
 		return
 	}
-	d := newDice(n.dice.Uint64(), crashAtStart)
+	d := newDice(n.dice.Uint64(), "crash")
 	go func() {
-		// A start takes a few round trips and syncs.
-		if sleep(faulty, upTo(d, pick[time.Duration](d, 10, 20, 100)*(s.commit+s.delay))) {
-			s.inject(faulty, d, fault{begin: kill}, n)
+		select {
+		case <-p.AtSync(1 + d.IntN(15)):
+			if faulty.Err() == nil {
+				s.inject(faulty, d, fault{begin: kill}, n)
+			}
+		case <-faulty.Done():
 		}
 	}()
 }

@@ -33,11 +33,8 @@ func newJournal(log io.Writer, finish func(outcome)) *journal {
 	j := &journal{began: time.Now(), finish: finish, outcome: outcome{Counts: map[string]int{}}}
 	encoding := zap.NewDevelopmentEncoderConfig()
 	encoding.EncodeTime = func(t time.Time, e zapcore.PrimitiveArrayEncoder) { e.AppendString(j.at(t)) }
-	core := zapcore.NewCore(zapcore.NewConsoleEncoder(encoding), zapcore.Lock(zapcore.AddSync(log)), zap.InfoLevel)
-	j.log = zap.New(core, zap.Hooks(func(e zapcore.Entry) error {
-		j.countEvidence(e.Message, 1)
-		return nil
-	}))
+	output := zapcore.Lock(zapcore.AddSync(io.MultiWriter(log, evidenceCounter{j})))
+	j.log = zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(encoding), output, zap.InfoLevel))
 	return j
 }
 

@@ -27,10 +27,10 @@ const (
 )
 
 func drawLeaseHabit(d dice) leaseHabit {
-	h := leaseHabit{count: pick(d, scale(d, 2, 20), scale(d, 200, 3000)), streamed: d.chance(0.4)}
-	h.ttl = time.Duration(pick(d, 5+d.IntN(15), 20+d.IntN(10), 20+d.IntN(20))) * time.Second
+	h := leaseHabit{count: pick(d, scale(d, 2, 20), scale(d, 500, 3000)), streamed: d.chance(0.3)}
+	h.ttl = time.Duration(pick(d, 5+d.IntN(15), 20+d.IntN(5), 20+d.IntN(10), 20+d.IntN(20))) * time.Second
 	h.period = (h.ttl - renewalSlack) * time.Duration(30+d.IntN(60)) / 100
-	h.count = min(h.count, int(200*h.period.Seconds()))
+	h.count = min(h.count, int(150*h.period.Seconds()))
 	return h
 }
 

@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// mechanism is something that a member does by itself. Its evidence is the start of a log message, or of a counter's
-// line in /metrics.
+// mechanism is something that a member does by itself. Its evidence is part of a line in its log, or of a counter's
+// name and labels in /metrics.
 type mechanism struct{ name, evidence string }
 
 var mechanisms = []mechanism{
 	{"fast failover", "peer is gone"},
 	{"leadership transfer at a stop", "leadership transfer finished"},
 	{"handover by a slow leader", "transferring leadership because this member is slow"},
-	{"resignation", "resigning"},
+	{"resignation", `"commit-delay"`},
 	{"stepping down for a stalled disk", `sluice_leader_step_downs_total{reason="disk"}`},
 	{"stepping down for a full volume", `sluice_leader_step_downs_total{reason="space"}`},
 	{"repeated proposals", "sluice_proposals_repeated_total"},
@@ -30,7 +30,7 @@ var mechanisms = []mechanism{
 	{"catching up from the WAL (bytes)", "sluice_raft_log_reread_bytes_total"},
 	{"snapshots to followers", "received and saved database snapshot"},
 	{"resumed snapshot transfers", "resuming the transfer of a database snapshot"},
-	{"purging the WAL", "purged"},
+	{"purging the WAL", "\tpurged"},
 	{"repair of a torn WAL", "repaired WAL"},
 	{"comparison at a start", "this member has the same history as a majority"},
 	{"scrub passes", "finished a scrub pass"},
@@ -75,10 +75,18 @@ const (
 
 func (j *journal) countEvidence(text string, n int) {
 	for _, m := range mechanisms {
-		if strings.HasPrefix(text, m.evidence) {
+		if strings.Contains(text, m.evidence) {
 			j.count(m.name, n)
 		}
 	}
+}
+
+// evidenceCounter takes one line of the log at a time.
+type evidenceCounter struct{ *journal }
+
+func (c evidenceCounter) Write(line []byte) (int, error) {
+	c.countEvidence(string(line), 1)
+	return len(line), nil
 }
 
 // countedNames lists all that a report shows.

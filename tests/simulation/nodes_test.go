@@ -138,7 +138,7 @@ func (s *sim) supervise(faulty context.Context, n *node) {
 			time.Sleep(20 * time.Millisecond)
 			continue
 		}
-		s.afterStart(faulty, n)
+		s.mayCrash(faulty, n, p)
 		err := p.Wait()
 		s.locked(func() { n.process, n.recovering, n.troubledAt = nil, true, time.Now() })
 		s.judgeExit(n, err)

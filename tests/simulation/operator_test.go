@@ -38,13 +38,13 @@ func (w *world) possibleTasks() []task {
 // operate runs the world's tasks until the faults end.
 func (s *sim) operate(faulty context.Context) {
 	d := s.dice("operator")
-	for len(s.tasks) > 0 && sleep(faulty, upTo(d, s.taskGap)) {
+	for len(s.tasks) > 0 && sleep(faulty, upTo(d, s.gapMax)) {
 		pick(d, s.tasks...).run(s, faulty, d, s.victim(d))
 	}
 }
 
 func (s *sim) restart(faulty context.Context, d dice, n *node) {
-	down := scale(d, 100*time.Millisecond, time.Minute)
+	down := upTo(d, s.troubleMax)
 	s.note("the operator stops %s for %v", n, round(down))
 	defer s.takeDown(n, stop)()
 	sleep(faulty, down)

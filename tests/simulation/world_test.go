@@ -24,9 +24,10 @@ type world struct {
 
 	faults     []fault
 	faultLoops int           // how many faults can overlap
-	faultGap   time.Duration // the most between two faults of a loop
+	troubleMax time.Duration // how long a fault or a stop lasts at most
+	gapMax     time.Duration // between two faults of a loop, or two tasks
+	crashLoops bool          // members may also crash while they start
 	tasks      []task
-	taskGap    time.Duration
 	copies     bool // in the end, all directories go back to older copies
 
 	routes                          []routeKind
@@ -69,18 +70,19 @@ func drawWorld(seed uint64) *world {
 	d := newDice(seed, "world")
 	w := &world{
 		seed: seed, voters: pick(d, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5), learners: pick(d, 0, 0, 0, 1, 2),
-		lasts: scale(d, 40*time.Second, 150*time.Second), segmentBytes: scale[int64](d, 256<<10, 8<<20),
-		delay: scale(d, 50*time.Microsecond, 20*time.Millisecond), commit: scale(d, time.Millisecond, 100*time.Millisecond),
-		auto: d.chance(0.4), auth: d.chance(0.4), tls: d.chance(0.2), archive: d.chance(0.25), backups: d.chance(0.15),
-		repair: d.chance(0.4), replacesDead: d.chance(0.15), copies: d.chance(0.3),
-		faultLoops: pick(d, 1, 1, 2, 3), faultGap: scale(d, time.Second, 30*time.Second),
-		taskGap: scale(d, time.Second, 30*time.Second),
+		lasts: scale(d, 40*time.Second, 100*time.Second), segmentBytes: scale[int64](d, 256<<10, 8<<20),
+		delay:  scale(d, 50*time.Microsecond, 20*time.Millisecond),
+		commit: pick(d, scale(d, time.Millisecond, 30*time.Millisecond), scale(d, 30*time.Millisecond, 100*time.Millisecond)),
+		auto:   d.chance(0.35), auth: d.chance(0.4), tls: d.chance(0.1), archive: d.chance(0.2), backups: d.chance(0.15),
+		repair: d.chance(0.3), replacesDead: d.chance(0.15), copies: d.chance(0.4), crashLoops: d.chance(0.4),
+		faultLoops: pick(d, 1, 1, 2, 3), troubleMax: pick[time.Duration](d, 3, 6, 15, 40) * time.Second,
+		gapMax: scale(d, 2*time.Second, 15*time.Second),
 	}
 	w.tls = w.tls || w.auth && (w.repair || w.auto) // only verified peers may then join or get a database
-	w.faults = subset(d, faults(), pick(d, 0, 1, 1, 2, 2, 3, 4, 6, 100))
-	w.tasks = subset(d, w.possibleTasks(), pick(d, 0, 1, 1, 2, 3, 100))
-	if len(w.faults)+len(w.tasks) == 0 {
-		w.faults = faults()
+	w.faults = subset(d, faults(), pick(d, 0, 0, 0, 1, 2, 3, 4, 6, 100))
+	w.tasks = subset(d, w.possibleTasks(), pick(d, 0, 1, 2, 3, 100))
+	if len(w.faults) == 0 { // but for routine work, the world is quiet
+		w.tasks = subset(d, w.possibleTasks(), 2+d.IntN(4))
 	}
 	w.drawClients(newDice(seed, "clients"))
 	w.drawSettings(newDice(seed, "settings"))
@@ -89,9 +91,9 @@ func drawWorld(seed uint64) *world {
 
 func (w *world) drawClients(d dice) {
 	w.routes = subset(d, []routeKind{direct, direct, overJSON, throughProxy}, 1+d.IntN(4))
-	w.registers, w.watchers, w.contenders = 1+d.IntN(3), d.IntN(4), pick(d, 0, 0, 2, 3, 5)
+	w.registers, w.watchers, w.contenders = 1+d.IntN(3), d.IntN(4), pick(d, 0, 2, 2, 3)
 	w.revocations = w.auth && d.chance(0.8)
-	if d.chance(0.4) {
+	if d.chance(0.45) {
 		w.bulk = drawBulkLoad(d)
 	}
 	for range pick(d, 0, 1, 1, 2) {
@@ -146,7 +148,8 @@ func (w *world) String() string {
 		w.delay.Round(time.Microsecond), w.commit.Round(100*time.Microsecond), w.segmentBytes>>10)
 	line("auto %t, authentication %t, TLS %t, archive %t, backups %t", w.auto, w.auth, w.tls, w.archive, w.backups)
 	line("flags: %s", strings.Join(w.flags, " "))
-	line("faults for %v, %d at a time: %q", w.lasts.Round(time.Second), w.faultLoops, w.faults)
+	line("faults for %v, %d at a time: %q; crashes at a start: %t", w.lasts.Round(time.Second), w.faultLoops, w.faults,
+		w.crashLoops)
 	line("the operator's tasks: %q; all go back to copies: %t", w.tasks, w.copies)
 	line("routes %q: %d clients of keys, %d watchers, %d contenders for a lock; revocations %t",
 		w.routes, w.registers, w.watchers, w.contenders, w.revocations)

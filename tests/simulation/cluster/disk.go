@@ -53,7 +53,9 @@ type files struct {
 	volume   *Disk
 	detached chan struct{}
 
-	mu       sync.Mutex // guards unsynced
+	mu       sync.Mutex            // guards the rest
+	syncs    int                   // that have begun
+	awaited  map[int]chan struct{} // by the number of a sync
 	unsynced map[*file][]replaced
 }
 
@@ -64,7 +66,9 @@ type replaced struct {
 }
 
 func newFiles(volume *Disk) *files {
-	return &files{volume: volume, detached: make(chan struct{}), unsynced: map[*file][]replaced{}}
+	return &files{
+		volume: volume, detached: make(chan struct{}), unsynced: map[*file][]replaced{}, awaited: map[int]chan struct{}{},
+	}
 }
 
 // detach fails all further syncs.
@@ -88,7 +92,20 @@ func (fs *files) Open(name string, flag int, perm os.FileMode) (wal.File, error)
 
 func (fs *files) SyncDir(string) error { return fs.awaitSync() }
 
+func (fs *files) atSync(n int) <-chan struct{} {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.awaited[n] = make(chan struct{})
+	return fs.awaited[n]
+}
+
 func (fs *files) awaitSync() error {
+	fs.mu.Lock()
+	fs.syncs++
+	if awaited := fs.awaited[fs.syncs]; awaited != nil {
+		close(awaited)
+	}
+	fs.mu.Unlock()
 	select {
 	case <-time.After(time.Duration(fs.volume.latency.Load())):
 		fs.volume.stalled.pass(fs.detached)

@@ -111,6 +111,9 @@ func GaveUpOnDisk(err error) bool {
 // Ready is closed once the member has joined a quorum and serves clients.
 func (p *Process) Ready() <-chan struct{} { return p.ready }
 
+// AtSync returns a channel that is closed when the process begins its nth sync, if it has not begun it yet.
+func (p *Process) AtSync(n int) <-chan struct{} { return p.files.atSync(n) }
+
 // Wait returns why the process has ended, once it has. The member can then start again.
 func (p *Process) Wait() error {
 	<-p.done
