@@ -25,10 +25,11 @@ func drawBulkLoad(d dice) bulkLoad {
 	b := bulkLoad{valueBytes: scale[int64](d, 10, 1<<20)}
 	record := b.valueBytes + recordOverhead
 	b.dataBytes = max(min(scale[int64](d, 512<<10, 2<<20), 4000*record), 2*record)
-	b.bytesPerSecond = min(b.dataBytes/scale[int64](d, 2, 8), 1000*record)
+	b.bytesPerSecond = min(scale[int64](d, 200<<10, 1500<<10), 1500*record)
 	if d.chance(0.7) {
 		// The file holds the data, the history since the last compaction but one, and partly filled pages.
-		b.quotaBytes = 1<<20 + b.dataBytes*scale[int64](d, 30, 45)/10 + 2*b.requestBytes()
+		// The rest is a few seconds of writes.
+		b.quotaBytes = 2*b.dataBytes + 10*b.requestBytes() + scale[int64](d, 2500<<10, 4<<20)
 	}
 	return b
 }

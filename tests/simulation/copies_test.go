@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,55 +14,83 @@ import (
 	"sluice/tests/simulation/cluster"
 )
 
-// takeCopies copies each directory once, as a backup tool does that snapshots one volume after another. Some tools
-// freeze the member meanwhile.
+// volumeCopy is the directory of a member at some moment.
+type volumeCopy struct {
+	of    *node
+	at    time.Time
+	image cluster.Image
+}
+
+const copiesMax = 15
+
+// takeCopies copies one directory after another, as a backup tool does. Some tools freeze the member meanwhile.
 func (s *sim) takeCopies(faulty context.Context) {
 	d := s.dice("copies")
-	sleep(faulty, upTo(d, (s.lasts-s.elapsed())/2))
-	gap, freeze := scale(d, 100*time.Millisecond, 5*time.Second), time.Duration(0)
-	if s.copies {
-		freeze = pick(d, 0, 3*time.Second, 5*time.Second)
+	gap, freeze := scale(d, 2*time.Second, 8*time.Second), time.Duration(0)
+	if s.copies && len(s.faults) > 0 {
+		freeze = pick(d, 0, 4*time.Second)
 	}
-	nodes := s.all()
-	for _, n := range subset(d, nodes, len(nodes)) {
-		image := n.Copy()
-		s.locked(func() { n.copy = image })
-		s.note("the directory of %s is copied", n)
+	for i := 0; i < copiesMax && (s.copies || i < s.voters) && sleep(faulty, upTo(d, gap)); i++ {
+		nodes := s.all()
+		n := nodes[i%len(nodes)]
+		taken := volumeCopy{n, time.Now(), n.Copy()}
+		s.locked(func() { s.volumeCopies = append(s.volumeCopies, taken) })
 		if freeze > 0 {
+			lasts := upTo(d, freeze)
+			s.note("%s is frozen for %v, for a copy of its directory", n, round(lasts))
 			resume := s.onProcess(n, (*cluster.Process).Pause)
-			time.Sleep(upTo(d, freeze))
+			time.Sleep(lasts)
 			resume()
 		}
-		time.Sleep(upTo(d, gap))
 	}
 }
 
-// goBackToCopies starts all members from their copies, in any order. That loses writes and repeats revisions, and members
+// newestCopies returns the newest copy of each member among these, the oldest first.
+func newestCopies(copies []volumeCopy) (newest []volumeCopy) {
+	for _, c := range copies {
+		newest = append(slices.DeleteFunc(newest, func(older volumeCopy) bool { return older.of == c.of }), c)
+	}
+	return newest
+}
+
+// goBackToCopies starts the cluster from the copies of some moment. That loses writes and repeats revisions, and members
 // may refuse to run. The only promise is that those that serve agree.
-func (s *sim) goBackToCopies() {
-	s.note("the operator puts all directories back to their copies")
+func (s *sim) goBackToCopies(d dice) {
+	nodes := s.all()
+	usable := slices.DeleteFunc(slices.Clone(s.volumeCopies), func(c volumeCopy) bool { return !slices.Contains(nodes, c.of) })
+	first := min(len(nodes), len(usable))
+	copies := newestCopies(usable[:first+d.IntN(len(usable)-first+1)])
+	if d.chance(0.3) { // or else they are restored in the order in which they were taken
+		copies = subset(d, copies, len(copies))
+	}
 	s.locked(func() { s.rolledBack = true })
-	d, nodes := s.dice("going back"), s.all()
-	var ups []func()
-	for _, n := range subset(d, nodes, len(nodes)) {
-		ups = append(ups, s.takeDown(n, (*cluster.Process).Kill))
-		n.Restore(n.copy)
+	ups := map[*node]func(){}
+	for _, n := range nodes {
+		ups[n] = s.takeDown(n, (*cluster.Process).Kill)
+		s.locked(func() { n.refused = false })
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	acknowledged := map[string]int64{} // guarded by s.mu
-	interval := scale(d, 10*time.Millisecond, 200*time.Millisecond)
-	for _, n := range nodes {
-		clients.Go(func() { s.writeAfterCopies(ctx, n, interval, acknowledged) })
-		clients.Go(func() { s.readAfterCopies(ctx, n, acknowledged) })
+	interval, together := scale(d, 10*time.Millisecond, 100*time.Millisecond), 1+d.IntN(len(nodes))
+	for i, c := range copies {
+		if i >= max(together, len(nodes)/2+1) {
+			time.Sleep(upTo(d, 10*time.Second))
+		}
+		s.note("%s starts from its copy of %s", c.of, s.at(c.at))
+		c.of.Restore(c.image)
+		ups[c.of]()
+		clients.Go(func() { s.writeAfterCopies(ctx, c.of, interval, acknowledged) })
+		clients.Go(func() { s.readAfterCopies(ctx, c.of, acknowledged) })
+		delete(ups, c.of)
 	}
-	for _, up := range ups {
-		up()
-		time.Sleep(pick(d, 0, upTo(d, 15*time.Second)))
-	}
-	time.Sleep(10 * time.Second)
+	time.Sleep(4 * time.Second)
 	cancel()
 	clients.Wait()
+	for n, up := range ups { // it has no copy
+		s.locked(func() { n.refused = true })
+		up()
+	}
 }
 
 const afterCopiesPrefix = "/after-copies/"

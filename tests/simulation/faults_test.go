@@ -35,7 +35,8 @@ func faults() []fault {
 			return "the disk of " + n.Name + " stalls", join(n.Disk.Stall(), s.slow(n))
 		}},
 		{"full volume", func(s *sim, _ dice, n *node) (string, func()) {
-			return "the volume of " + n.Name + " is full", join(n.Disk.Fill(), s.slow(n))
+			counted := s.during(func(by int) { s.health.fullVolumes += by })
+			return "the volume of " + n.Name + " is full", join(n.Disk.Fill(), s.slow(n), counted)
 		}},
 		linkFault("cut", func(dice) simtcp.Fault { return simtcp.Fault{Cut: true} }),
 		linkFault("hold", func(dice) simtcp.Fault { return simtcp.Fault{Hold: true} }),
@@ -90,19 +91,23 @@ func (s *sim) victim(d dice) *node {
 	return n
 }
 
-// mayCrash may kill a process during one of its first syncs, each of which is a step of its start.
-func (s *sim) mayCrash(faulty context.Context, n *node, p *cluster.Process) {
-	if !s.crashLoops || n.dice.chance(0.5) {
+// mayCrash may kill a process at one of the first steps of its start, or of what follows it. Each step ends in a sync.
+// A member without data has the most steps to take.
+func (s *sim) mayCrash(faulty context.Context, n *node, p *cluster.Process, empty bool) {
+	if !s.crashLoops || !empty && n.dice.chance(0.7) {
 		return
 	}
 	d := newDice(n.dice.Uint64(), "crash")
-	go func() {
+	reached := func(step <-chan struct{}) bool {
 		select {
-		case <-p.AtSync(1 + d.IntN(15)):
-			if faulty.Err() == nil {
-				s.inject(faulty, d, fault{begin: kill}, n)
-			}
+		case <-step:
 		case <-faulty.Done():
+		}
+		return faulty.Err() == nil
+	}
+	go func() {
+		if (d.chance(0.4) || reached(p.Started())) && reached(p.AtSync(scale(d, 1, 6))) {
+			s.inject(faulty, d, fault{begin: kill}, n)
 		}
 	}()
 }

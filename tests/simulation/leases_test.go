@@ -186,7 +186,7 @@ func keepAlive(ctx context.Context, c conn, leases []*lease) (map[int64]int64, e
 // excusesRenewal reports whether etcd might have failed a renewal now too.
 func (s *sim) excusesRenewal(err error) bool {
 	unwell := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.troubles > 0 || n.leaving || !n.voter })
-	return unwell || time.Since(s.health.unwellAt) < outageMax || is(err, errNotForLearners) || s.health.alarm
+	return unwell || time.Since(s.health.unwellAt) < outageMax || is(err, errNotForLearners) || s.health.alarm()
 }
 
 // judgeLoss fails the run if a lease has ended before its time, or although etcd would have kept it.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -37,15 +38,26 @@ func (s *sim) listMembers(ctx context.Context) (pb.ClusterClient, []*pb.Member, 
 	return client, list.GetMembers(), err
 }
 
-// changeMembers takes one step that keeps the cluster near its first size. It does not wait for a new member to catch
-// up, so that changes overlap with joins.
+// changeMembers makes a few changes in a row. It does not wait for a new member to catch up, so that changes overlap
+// with joins.
 func (s *sim) changeMembers(faulty context.Context, d dice, n *node) {
+	for range 1 + d.IntN(4) {
+		s.changeMember(faulty, d, n)
+		if !sleep(faulty, time.Second+upTo(d, 2*time.Second)) {
+			return
+		}
+		n = s.victim(d)
+	}
+}
+
+// changeMember takes one step that keeps the cluster near its first size.
+func (s *sim) changeMember(faulty context.Context, d dice, n *node) {
 	var voters, learners int
 	var voter bool
 	s.locked(func() { voters, learners, voter = s.health.voters, len(s.nodes)-s.health.voters, n.voter })
 	switch {
 	case voters == 0: // not surveyed yet
-	case learners < s.learners+2 && voters+learners < s.voters+s.learners+2 && d.chance(0.5):
+	case learners < s.learners+2 && voters+learners < s.voters+s.learners+2 && d.chance(0.6):
 		s.addLearner(faulty, "voter")
 	case !voter && n.role == "voter" && voters <= s.voters && d.chance(0.7):
 		_ = within(faulty, attemptTimeout, func(ctx context.Context) error { return s.tryPromotion(ctx, n) })

@@ -21,6 +21,7 @@ type node struct {
 	role string // --learner-role
 
 	initial []string         // the flags that list the cluster at its first start
+	started bool             // at least once
 	joiner  bool             // it is no founder
 	process *cluster.Process // nil while it is down
 	heldBy  int              // how many faults and tasks keep it down
@@ -28,7 +29,6 @@ type node struct {
 	retired bool             // it is no member any more
 	suspect bool             // its data was damaged or is an older copy, so it may refuse to run
 	refused bool             // it has done so
-	copy    cluster.Image    // of its directory, once takeCopies has come to it
 
 	standing
 }
@@ -123,11 +123,12 @@ func (s *sim) flagsOf(n *node) []string {
 func (s *sim) supervise(faulty context.Context, n *node) {
 	for {
 		var p *cluster.Process
-		var retired bool
+		var retired, empty bool
 		s.locked(func() {
 			retired = n.retired
 			if !retired && n.heldBy == 0 && !n.refused {
-				p = n.Start(s.flagsOf(n)...)
+				empty = !n.started
+				n.started, p = true, n.Start(s.flagsOf(n)...)
 				n.process, n.counters = p, map[string]int{}
 			}
 		})
@@ -138,7 +139,7 @@ func (s *sim) supervise(faulty context.Context, n *node) {
 			time.Sleep(20 * time.Millisecond)
 			continue
 		}
-		s.mayCrash(faulty, n, p)
+		s.mayCrash(faulty, n, p, empty)
 		err := p.Wait()
 		s.locked(func() { n.process, n.recovering, n.troubledAt = nil, true, time.Now() })
 		s.judgeExit(n, err)

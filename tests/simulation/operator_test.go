@@ -99,7 +99,12 @@ func (s *sim) harmData(faulty context.Context, d dice, n *node) {
 	var older cluster.Image
 	s.locked(func() {
 		unwell := slices.ContainsFunc(s.nodes, func(x *node) bool { return x.voter && !x.healthy() })
-		possible, older = n.voter && !unwell && s.health.voters >= 3 && s.health.disturbances == 0, n.copy
+		possible = n.voter && !unwell && s.health.voters >= 3 && s.health.disturbances == 0
+		for _, c := range s.volumeCopies {
+			if c.of == n {
+				older = c.image
+			}
+		}
 	})
 	if !possible {
 		return

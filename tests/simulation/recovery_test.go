@@ -19,6 +19,7 @@ import (
 func (s *sim) awaitRecovery(troubles *sync.WaitGroup) {
 	troubles.Wait()
 	began, before := time.Now(), s.received()
+	time.Sleep(outageMax / 2) // lets the referee see what the last returns do
 	s.insist("recover", func(ctx context.Context) error {
 		if err := s.endAlarm(ctx); err != nil {
 			return err
@@ -53,7 +54,7 @@ func (s *sim) received() map[*node]int64 {
 func (s *sim) endAlarm(ctx context.Context) error {
 	var needed bool
 	s.locked(func() {
-		needed = s.health.alarm && s.bulk.quotaBytes > 0 || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.full })
+		needed = s.health.alarm() && s.bulk.quotaBytes > 0 || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.full })
 	})
 	if !needed {
 		return nil

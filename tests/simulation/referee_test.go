@@ -32,7 +32,7 @@ type standing struct {
 
 	id       uint64
 	voter    bool
-	full     bool           // its file has reached the quota
+	full     bool           // its file is near the quota
 	counters map[string]int // of its current process, at the last scrape
 
 	owedSince time.Time // when it last served, or was last excused
@@ -44,13 +44,17 @@ type health struct {
 	leader       *node
 	voters       int
 	slowLeaderAt time.Time
-	alarm        bool // NOSPACE is raised
-	alarmNeeded  bool // and at some time since then, no healthy quorum had room
+	fullVolumes  int
+	crampedAt    time.Time // when a quorum last lacked room, or some volume was full
+	clearAt      time.Time // when NOSPACE was last seen not to be raised
+	alarmSince   time.Time // when NOSPACE was first seen; zero while it is not raised
 
 	disturbances int // faults that could delay any call, also on etcd
 	disturbedAt  time.Time
 	unwellAt     time.Time // when a member last had any fault, or was recovering from one
 }
+
+func (h *health) alarm() bool { return !h.alarmSince.IsZero() }
 
 // during calls change with 1 now, and with -1 when end is called.
 func (s *sim) during(change func(by int)) (end func()) {
@@ -87,6 +91,7 @@ func (s *sim) startReferee(ctx context.Context, running *sync.WaitGroup) {
 	running.Go(func() {
 		for sleep(ctx, probeInterval) {
 			s.locked(s.judgeService)
+			s.locked(s.judgeAlarm)
 		}
 	})
 }
@@ -142,7 +147,7 @@ func (s *sim) survey(ctx context.Context, n *node) {
 			if err != nil {
 				return err
 			}
-			s.locked(func() { n.full = s.bulk.quotaBytes > 0 && status.DbSize+s.bulk.requestBytes() >= s.bulk.quotaBytes })
+			s.locked(func() { n.full = s.bulk.quotaBytes > 0 && status.DbSize+s.bulk.requestBytes() >= s.bulk.quotaBytes*4/5 })
 			if status.Leader != status.Header.MemberId {
 				return nil
 			}
@@ -161,10 +166,17 @@ func (s *sim) noteLeader(leader *node, status *pb.StatusResponse, members []*pb.
 		s.note("%s leads in term %d", leader, status.RaftTerm)
 	}
 	alarm := strings.Contains(strings.Join(status.Errors, ""), "NOSPACE")
-	if alarm != h.alarm {
+	if alarm != h.alarm() {
+		h.alarmSince = time.Time{}
+		if alarm {
+			h.alarmSince = time.Now()
+		}
 		s.note("NOSPACE is raised: %t; the leader's file has %d KiB", alarm, status.DbSize>>10)
 	}
-	h.leader, h.alarm, h.voters = leader, alarm, countVoters(members)
+	if !alarm {
+		h.clearAt = time.Now()
+	}
+	h.leader, h.voters = leader, countVoters(members)
 	for _, n := range s.nodes {
 		m := entryOf(members, n)
 		n.id, n.voter = m.GetID(), m != nil && !m.IsLearner
@@ -182,12 +194,11 @@ func (s *sim) judgeService() {
 		}
 	}
 	quorum := healthy > h.voters/2
-	h.alarmNeeded = !quorum || h.alarm && h.alarmNeeded
 	if h.leader != nil && (h.leader.slowed > 0 || h.leader.exemptions > 0) {
 		h.slowLeaderAt = now
 	}
 	for _, n := range s.nodes {
-		if !quorum || h.alarmNeeded || !n.voter || !n.healthy() || n.exemptions > 0 || n.leaving {
+		if !quorum || h.alarm() || !n.voter || !n.healthy() || n.exemptions > 0 || n.leaving {
 			n.owedSince = now
 		}
 		limit := outageMax
@@ -198,5 +209,22 @@ func (s *sim) judgeService() {
 			s.fail(quorumServes, "%d of %d voters are healthy, but %s has served nothing since %s: %v",
 				healthy, h.voters, n, s.at(n.owedSince), n.lastError)
 		}
+	}
+}
+
+// judgeAlarm fails the run if NOSPACE stops all writes, although the data fits the quota on most voters.
+func (s *sim) judgeAlarm() {
+	h, roomy := &s.health, 0
+	for _, n := range s.nodes {
+		if n.voter && !n.full {
+			roomy++
+		}
+	}
+	if roomy <= h.voters/2 || h.fullVolumes > 0 {
+		h.crampedAt = time.Now()
+	}
+	// The surveys of the other members can come after the leader's.
+	if h.alarm() && h.clearAt.Sub(h.crampedAt) > outageMax/2 && time.Since(h.alarmSince) > 2*surveyInterval {
+		s.fail(quorumServes, "NOSPACE stops all writes, although %d of %d voters have room", roomy, h.voters)
 	}
 }

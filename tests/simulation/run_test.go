@@ -39,13 +39,14 @@ type sim struct {
 	observed  observed
 
 	// mu guards the fields below, and the mutable state of nodes and clients. Nothing blocks while it is held.
-	mu          sync.Mutex
-	nodes       []*node // that are members, or about to become or cease to be one
-	clientHosts []*cluster.Host
-	health      health
-	values      int
-	written     int64 // bytes that the bulk load has sent
-	rolledBack  bool  // all directories have gone back to copies
+	mu           sync.Mutex
+	nodes        []*node // that are members, or about to become or cease to be one
+	clientHosts  []*cluster.Host
+	health       health
+	volumeCopies []volumeCopy
+	values       int
+	written      int64 // bytes that the bulk load has sent
+	rolledBack   bool  // all directories have gone back to copies
 }
 
 func (s *sim) dice(format string, args ...any) dice {
@@ -93,8 +94,8 @@ func (s *sim) run() {
 	watchers.Wait()
 	s.checkHistory(last)
 	s.checkHashes()
-	if s.copies {
-		s.goBackToCopies()
+	for i := 0; s.copies && i < 3; i++ {
+		s.goBackToCopies(s.dice("going back %d", i))
 	}
 }
 

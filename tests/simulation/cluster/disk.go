@@ -95,6 +95,7 @@ func (fs *files) SyncDir(string) error { return fs.awaitSync() }
 func (fs *files) atSync(n int) <-chan struct{} {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
+	n += fs.syncs
 	fs.awaited[n] = make(chan struct{})
 	return fs.awaited[n]
 }

@@ -41,11 +41,11 @@ type Process struct {
 	clock  *clock
 	stop   context.CancelFunc
 
-	ready, done chan struct{}
-	ended       bool  // the daemon has returned; written and read while the bubble is frozen, as is crashed
-	crashed     Image // the data directory at the moment of a kill
-	killed      atomic.Bool
-	err         error // written before done is closed
+	started, ready, done chan struct{}
+	ended                bool  // the daemon has returned; written and read while the bubble is frozen, as is crashed
+	crashed              Image // the data directory at the moment of a kill
+	killed               atomic.Bool
+	err                  error // written before done is closed
 }
 
 // Start runs the daemon, and returns at once. The member's name, directory, URLs and certificates need no flags.
@@ -54,7 +54,7 @@ func (m *Member) Start(flags ...string) *Process {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &Process{
 		member: m, net: c.Net.Start(m.Addr), files: newFiles(m.Disk), clock: newClock(), stop: stop,
-		ready: make(chan struct{}), done: make(chan struct{}),
+		started: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),
 	}
 	ctx = machine.NewContext(ctx, machine.Machine{
 		Network: network{p.net, m.Addr}, Clock: p.clock.now, Disk: p.files, SegmentBytes: c.SegmentBytes,
@@ -74,6 +74,7 @@ func (p *Process) run(ctx context.Context, cfg embed.Config) error {
 	if err != nil {
 		return err
 	}
+	close(p.started)
 	if daemon.WaitReady(ctx) == nil {
 		close(p.ready)
 	}
@@ -108,10 +109,13 @@ func GaveUpOnDisk(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "shutdown timed out")
 }
 
+// Started is closed once the member has opened its directory, and talks to its peers.
+func (p *Process) Started() <-chan struct{} { return p.started }
+
 // Ready is closed once the member has joined a quorum and serves clients.
 func (p *Process) Ready() <-chan struct{} { return p.ready }
 
-// AtSync returns a channel that is closed when the process begins its nth sync, if it has not begun it yet.
+// AtSync returns a channel that is closed when the process begins its nth sync from now.
 func (p *Process) AtSync(n int) <-chan struct{} { return p.files.atSync(n) }
 
 // Wait returns why the process has ended, once it has. The member can then start again.
