@@ -17,6 +17,7 @@ const bulkPrefix = "/bulk/"
 type bulkLoad struct {
 	dataBytes, valueBytes, bytesPerSecond int64
 	quotaBytes                            int64 // 0 is the default
+	leavesHistory                         bool  // to --auto-compaction-mode=quota
 }
 
 const recordOverhead = 100 // about what a key costs beside its value
@@ -30,13 +31,14 @@ func drawBulkLoad(d dice) bulkLoad {
 		// The file holds the data, the history since the last compaction but one, and partly filled pages.
 		// The rest is a few seconds of writes.
 		b.quotaBytes = 2*b.dataBytes + 10*b.requestBytes() + scale[int64](d, 2500<<10, 4<<20)
+		b.leavesHistory = d.chance(0.15)
 	}
 	return b
 }
 
 func (b bulkLoad) String() string {
-	return fmt.Sprintf("a client overwrites %d KiB of data, in values of %d bytes, at %d KiB/s",
-		b.dataBytes>>10, b.valueBytes, b.bytesPerSecond>>10)
+	return fmt.Sprintf("a client overwrites %d KiB of data, in values of %d bytes, at %d KiB/s; it compacts: %t",
+		b.dataBytes>>10, b.valueBytes, b.bytesPerSecond>>10, !b.leavesHistory)
 }
 
 func (b bulkLoad) putsPerRequest() int64 { return min(100, 1+(64<<10)/(b.valueBytes+recordOverhead)) }
@@ -67,7 +69,7 @@ func (s *sim) overwrite(ctx context.Context, r *route, d dice) {
 		})
 		s.locked(func() { s.written += b.requestBytes() })
 		uncompacted += b.requestBytes()
-		if uncompacted >= b.dataBytes/2 {
+		if uncompacted >= b.dataBytes/2 && !b.leavesHistory {
 			_ = persist(ctx, func(ctx context.Context) error { return r.usual(func(c conn) error { return s.compact(ctx, c) }) })
 			uncompacted = 0
 			if d.chance(0.2) {

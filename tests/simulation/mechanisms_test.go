@@ -56,6 +56,8 @@ var mechanisms = []mechanism{
 	{"pruning the archive", "deleted expired log from the archive"},
 	{"backups", "saved a scheduled backup"},
 	{"explaining slow calls", "sluice_trace_kept_total"},
+	{"exported spans", "sluice_trace_spans_exported_total"},
+	{"sizing for a memory limit", `"snapshot-bytes"`},
 	{"the incident history", "sluice_history_looks_total"},
 }
 

@@ -69,6 +69,14 @@ func mutants() []mutant {
 			File: "runtime/adapters.go", Old: "term != 0 && s.m.replicate.LeaderTerm() == term",
 			New: "s.m.replicate.LeaderTerm() != 0",
 		}},
+	}, {
+		name: "the WAL is not synced", breaks: linearizable, seed: 1,
+		changes: []mutation.Change{
+			{File: "tests/simulation/cluster/disk.go", Old: "f.fs.awaitSync(); err != nil {", New: "f.fs.awaitSync(); true {"},
+		},
+	}, {
+		name: "reads pass no barrier", breaks: linearizable, seed: 1,
+		changes: []mutation.Change{{File: "tests/testkit/traffic/mix.go", Old: "[]clientv3.OpOption(nil)", New: "[]clientv3.OpOption{clientv3.WithSerializable()}"}},
 	}}
 }
 

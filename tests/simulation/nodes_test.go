@@ -2,7 +2,9 @@ package simulation
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -71,6 +73,9 @@ func (s *sim) retire(n *node) {
 
 // found starts the voters, enables authentication and adds the learners.
 func (s *sim) found(faulty context.Context) {
+	if err := os.WriteFile(s.jwtKeyFile(), []byte(rand.Text()+rand.Text()), 0o600); err != nil {
+		panic(err)
+	}
 	var founders []*node
 	for range s.voters {
 		founders = append(founders, s.newNode("voter"))
@@ -101,6 +106,8 @@ func (s *sim) found(faulty context.Context) {
 	s.lasts += s.elapsed()
 }
 
+func (s *sim) jwtKeyFile() string { return filepath.Join(s.cluster.Dir, "jwt.key") }
+
 // flagsOf returns the flags of a node's next start.
 func (s *sim) flagsOf(n *node) []string {
 	flags := append([]string{
@@ -112,6 +119,15 @@ func (s *sim) flagsOf(n *node) []string {
 	}
 	if s.backups {
 		flags = append(flags, "--backup-dir="+n.Dir+".backups", "--backup-interval=20s", "--backup-keep=2")
+	}
+	if s.jwt {
+		flags = append(flags, "--auth-token=jwt,sign-method=HS256,priv-key="+s.jwtKeyFile())
+	}
+	if s.traced {
+		flags = append(flags, "--distributed-tracing-sampling-rate=50000")
+	}
+	if s.audited {
+		flags = append(flags, "--audit-log="+n.Dir+".audit", "--audit-level=writes")
 	}
 	if s.auto {
 		return append(flags, cluster.InitialCluster(machines(s.nodes)...), "--initial-cluster-state=auto")

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
 	"sluice/tests/simulation/cluster"
 	"sluice/tests/testkit/bubble"
 )
@@ -77,7 +79,11 @@ func simulate(t *testing.T, seedText, dir string) {
 	})
 	w := drawWorld(seed)
 	bubble.Test(t, func(t *testing.T) {
-		c, err := cluster.New(cluster.Config{Dir: dir, Delay: w.delay, Sync: w.commit, SegmentBytes: w.segmentBytes, TLS: w.tls})
+		cfg := cluster.Config{Dir: dir, Delay: w.delay, Sync: w.commit, SegmentBytes: w.segmentBytes, TLS: w.tls}
+		if w.traced {
+			cfg.SpanExporter = tracetest.NewNoopExporter()
+		}
+		c, err := cluster.New(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

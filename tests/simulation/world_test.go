@@ -19,8 +19,8 @@ type world struct {
 	commit       time.Duration // of a WAL sync
 	segmentBytes int64
 
-	auto, auth, tls, archive, backups, repair, replacesDead bool
-	flags                                                   []string // of all members
+	auto, auth, tls, archive, backups, repair, replacesDead, jwt, traced, audited bool
+	flags                                                                         []string // of all members
 
 	faults     []fault
 	faultLoops int           // how many faults can overlap
@@ -74,11 +74,15 @@ func drawWorld(seed uint64) *world {
 		delay:  scale(d, 50*time.Microsecond, 20*time.Millisecond),
 		commit: pick(d, scale(d, time.Millisecond, 30*time.Millisecond), scale(d, 30*time.Millisecond, 100*time.Millisecond)),
 		auto:   d.chance(0.35), auth: d.chance(0.4), tls: d.chance(0.1), archive: d.chance(0.2), backups: d.chance(0.15),
-		repair: d.chance(0.3), replacesDead: d.chance(0.15), copies: d.chance(0.4), crashLoops: d.chance(0.4),
+		repair: d.chance(0.3), replacesDead: d.chance(0.1), copies: d.chance(0.4), crashLoops: d.chance(0.4),
 		faultLoops: pick(d, 1, 1, 2, 3), troubleMax: pick[time.Duration](d, 3, 6, 15, 40) * time.Second,
 		gapMax: scale(d, 2*time.Second, 15*time.Second),
 	}
 	w.tls = w.tls || w.auth && (w.repair || w.auto) // only verified peers may then join or get a database
+	w.jwt, w.traced, w.audited = w.auth && d.chance(0.3), d.chance(0.15), d.chance(0.1)
+	if w.replacesDead { // that takes a standby and a long silence
+		w.learners, w.troubleMax = max(w.learners, 1), 40*time.Second
+	}
 	w.faults = subset(d, faults(), pick(d, 0, 0, 0, 1, 2, 3, 4, 6, 100))
 	w.tasks = subset(d, w.possibleTasks(), pick(d, 0, 1, 2, 3, 100))
 	if len(w.faults) == 0 { // but for routine work, the world is quiet
@@ -122,7 +126,11 @@ func (w *world) drawSettings(d dice) {
 	sometimes(0.2, "--health-needs-leader")
 	sometimes(0.4, "--scrub-interval=%v", pick(d, 5*time.Second, 30*time.Second))
 	sometimes(0.1, "--corrupt-check-time=20s --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true")
-	sometimes(0.3, "--auto-compaction-mode=%s", pick(d, "periodic --auto-compaction-retention=10s", "quota"))
+	if w.bulk.leavesHistory {
+		w.flags = append(w.flags, "--auto-compaction-mode=quota", "--auto-defrag")
+	} else {
+		sometimes(0.3, "--auto-compaction-mode=%s", pick(d, "periodic --auto-compaction-retention=10s", "quota"))
+	}
 	sometimes(0.3, "--admission-shares=prefix=%s:%s", bulkPrefix,
 		pick(d, "weight=20", "bytes-per-second=64KiB", "read-bytes-per-second=64KiB", "keys-max=10"))
 	if d.chance(0.3) {
@@ -146,7 +154,8 @@ func (w *world) String() string {
 	line := func(format string, args ...any) { _, _ = fmt.Fprintf(&b, "  "+format+"\n", args...) }
 	line("%d voters and %d learners, %v apart; commits of %v; WAL segments of %d KiB", w.voters, w.learners,
 		w.delay.Round(time.Microsecond), w.commit.Round(100*time.Microsecond), w.segmentBytes>>10)
-	line("auto %t, authentication %t, TLS %t, archive %t, backups %t", w.auto, w.auth, w.tls, w.archive, w.backups)
+	line("auto %t, authentication %t, JWT %t, TLS %t, archive %t, backups %t, tracing %t, audit log %t",
+		w.auto, w.auth, w.jwt, w.tls, w.archive, w.backups, w.traced, w.audited)
 	line("flags: %s", strings.Join(w.flags, " "))
 	line("faults for %v, %d at a time: %q; crashes at a start: %t", w.lasts.Round(time.Second), w.faultLoops, w.faults,
 		w.crashLoops)

@@ -15,7 +15,6 @@ import (
 type Disk struct {
 	latency atomic.Int64 // of a sync, in nanoseconds
 	fillers atomic.Int64
-	lies    atomic.Bool
 	stalled gate
 }
 
@@ -42,9 +41,6 @@ func (d *Disk) Fill() (free func()) {
 	d.fillers.Add(1)
 	return func() { d.fillers.Add(-1) }
 }
-
-// Lie makes all further syncs succeed without making anything durable.
-func (d *Disk) Lie() { d.lies.Store(true) }
 
 // files is the wal.FS of one process. It uses the real files, and remembers what their unsynced writes have replaced.
 // Changes of names and sizes are durable at once; tests/deterministic loses those too.
@@ -163,7 +159,7 @@ func (f *file) Sync() error {
 	f.fs.mu.Lock()
 	covered := len(f.fs.unsynced[f])
 	f.fs.mu.Unlock()
-	if err := f.fs.awaitSync(); err != nil || f.fs.volume.lies.Load() {
+	if err := f.fs.awaitSync(); err != nil {
 		return err
 	}
 	f.fs.mu.Lock()

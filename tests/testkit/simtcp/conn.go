@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -100,11 +101,17 @@ func (p *pipe) take(b []byte) (n int) {
 	return n
 }
 
+// dropUnsent drops the bytes that have not arrived.
+func (p *pipe) dropUnsent() {
+	p.segments = slices.DeleteFunc(p.segments, func(s segment) bool { return s.data != nil && s.due.After(time.Now()) })
+	delete(p.link.busy, p)
+}
+
 // finish sends the end of the stream.
 func (n *Network) finish(p *pipe) {
 	if !p.finished {
 		p.finished = true
-		p.push(segment{due: n.send(p.link, 0)})
+		p.push(segment{due: n.send(p, 0)})
 	}
 }
 
@@ -115,6 +122,7 @@ type conn struct {
 	in, out       *pipe
 
 	readDeadline, writeDeadline time.Time
+	discards                    bool  // what it has not sent, when it is closed
 	failure                     error // net.ErrClosed, or a reset
 }
 
@@ -162,7 +170,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 			c.out.writable.wait(&n.mu, earlier(time.Now().Add(time.Second), c.writeDeadline), nil)
 			continue
 		}
-		c.out.push(segment{data: bytes.Clone(b[written : written+size]), due: n.send(c.out.link, size)})
+		c.out.push(segment{data: bytes.Clone(b[written : written+size]), due: n.send(c.out, size)})
 		written += size
 	}
 }
@@ -193,6 +201,9 @@ func (c *conn) Close() error {
 }
 
 func (c *conn) close(silently bool) {
+	if c.discards {
+		c.out.dropUnsent()
+	}
 	if c.failure == nil && !silently {
 		c.process.net.finish(c.out)
 	}
@@ -206,6 +217,14 @@ func (c *conn) fail(err error) {
 	delete(c.process.net.conns, c)
 	c.in.readable.wake()
 	c.out.writable.wake()
+}
+
+// SetLinger with 0 makes Close discard what has not been sent.
+func (c *conn) SetLinger(seconds int) error {
+	c.process.net.mu.Lock()
+	defer c.process.net.mu.Unlock()
+	c.discards = seconds == 0
+	return nil
 }
 
 func (c *conn) SetDeadline(t time.Time) error {

@@ -6,6 +6,8 @@
 package simtcp
 
 import (
+	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -35,7 +37,7 @@ func New(delay time.Duration) *Network {
 // Fault is what is wrong with a link. Several faults of one link add up.
 type Fault struct {
 	Delay          time.Duration // in addition to the network's
-	BytesPerSecond int           // shared by the link's connections; 0 is no limit
+	BytesPerSecond int           // shared equally by the link's busy connections; 0 is no limit
 	Hold           bool          // nothing arrives until the fault ends, but new connections succeed
 	Cut            bool          // like Hold, but new connections wait too, in both directions
 }
@@ -43,9 +45,9 @@ type Fault struct {
 // link is one direction between two hosts.
 type link struct {
 	faults    []*Fault
-	Fault               // their sum
-	heldSince time.Time // what was due by then has arrived
-	busyUntil time.Time // with the bytes that are queued behind BytesPerSecond
+	Fault                         // their sum
+	heldSince time.Time           // what was due by then has arrived
+	busy      map[*pipe]time.Time // the pipes with bytes that wait for BytesPerSecond, and when the last of those leaves
 	carried   int64
 }
 
@@ -54,7 +56,7 @@ func (l *link) held() bool { return l.Hold || l.Cut }
 func (n *Network) link(from, to netip.Addr) *link {
 	key := [2]netip.Addr{from, to}
 	if n.links[key] == nil {
-		n.links[key] = &link{}
+		n.links[key] = &link{busy: map[*pipe]time.Time{}}
 	}
 	return n.links[key]
 }
@@ -86,7 +88,7 @@ func (n *Network) setFaults(l *link, faults []*Fault) {
 		}
 	}
 	if l.BytesPerSecond == 0 {
-		l.busyUntil = now
+		clear(l.busy)
 	}
 	for c := range n.conns {
 		if c.in.link != l {
@@ -100,16 +102,16 @@ func (n *Network) setFaults(l *link, faults []*Fault) {
 	n.changed.wake()
 }
 
-// send puts that many bytes on the link, and returns when they arrive.
-func (n *Network) send(l *link, bytes int) time.Time {
-	sent := time.Now()
+// send puts that many bytes of a pipe on its link, and returns when they arrive.
+func (n *Network) send(p *pipe, bytes int) time.Time {
+	l, sent := p.link, time.Now()
 	l.carried += int64(bytes)
 	if l.BytesPerSecond > 0 {
-		if l.busyUntil.After(sent) {
-			sent = l.busyUntil
-		}
-		sent = sent.Add(time.Duration(bytes) * time.Second / time.Duration(l.BytesPerSecond))
-		l.busyUntil = sent
+		maps.DeleteFunc(l.busy, func(_ *pipe, until time.Time) bool { return !until.After(sent) })
+		sent = cmp.Or(l.busy[p], sent)
+		l.busy[p] = sent
+		sent = sent.Add(time.Duration(bytes*len(l.busy)) * time.Second / time.Duration(l.BytesPerSecond))
+		l.busy[p] = sent
 	}
 	return sent.Add(n.delay + l.Delay)
 }

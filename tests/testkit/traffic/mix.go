@@ -16,7 +16,6 @@ type Mix struct {
 	Rand  *rand.Rand
 	Keys  int
 	Value func() string // never returns a value twice, for any client
-	Stale bool          // see Config.Stale
 
 	mods map[string]int64 // as last seen
 }
@@ -85,9 +84,6 @@ func (m *Mix) do(ctx context.Context, c clientv3.KV, r history.Request) (history
 		return history.Response{Revision: a.Header.Revision, Deleted: a.Deleted}, nil
 	case history.Get:
 		key, options := r.Key, []clientv3.OpOption(nil)
-		if m.Stale {
-			options = append(options, clientv3.WithSerializable())
-		}
 		if key == "" {
 			key, options = "\x00", append(options, clientv3.WithFromKey())
 		}

@@ -87,7 +87,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	case *net.UnixConn:
 		return &unixConn{c, release}, nil
 	}
-	return &otherConn{c, release}, nil
+	return &otherConn{c.(lingerConn), release}, nil
 }
 
 func (l *listener) Close() error {
@@ -115,13 +115,18 @@ func (c *unixConn) Close() error {
 	return c.UnixConn.Close()
 }
 
-// otherConn is a connection that has no file descriptor.
-type otherConn struct {
+// lingerConn is what the peer transport needs of a TCP connection that has no file descriptor.
+type lingerConn interface {
 	net.Conn
+	SetLinger(seconds int) error
+}
+
+type otherConn struct {
+	lingerConn
 	release func()
 }
 
 func (c *otherConn) Close() error {
 	defer c.release()
-	return c.Conn.Close()
+	return c.lingerConn.Close()
 }
