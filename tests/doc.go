@@ -20,6 +20,7 @@
 //   - tests/guest -kubelet: kubeadm's pod and the chart.
 //   - tests/soak -soak 2h: lost writes and leaks under faults.
 //   - tests/deterministic -mutants: that the simulator finds removed safeguards; full checks one.
+//   - tests/simulation -mutants: that ordinary seeds find the faults that releases have had.
 //   - tests/overhead -check-perf s: etcdctl check perf, on a quiet machine.
 //   - tests/observe -noise 10: the cost of a blocked log or collector.
 //   - tests/browser -slow-disk 200ms: that the page names a slow disk.
@@ -37,8 +38,8 @@
 //	go test ./tests/conformance -run Flood -v -flood 5m -flood-clients 1000 -flood-leases 10000 -timeout 1h
 //	go test ./tests/operations -run NoSurvivorJoins -loss-seed 1 -loss-seeds 100 -parallel 4 -timeout 1h
 //	go test ./tests/operations -run RevisionNamesOneState -recovery-seed 1 -recovery-seeds 100 -parallel 4 -timeout 1h
-//	go test ./tests/simulation -seed 1 -seeds 1000 -timeout 12h
-//	go test ./tests/simulation -run LoopKeeps -renewed-leases 10000 -elections 20 -timeout 1h
+//	go test ./tests/simulation -run 'Seeds$' -v -timeout 0 -for 12h
+//	go test ./tests/simulation/scenarios -run LoopKeeps -renewed-leases 10000 -elections 20 -timeout 1h
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h  # longer runs outgrow the checker
 //	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h      # beside etcd 3.6 and 3.7
 //	go test ./tests/chaos -run LeasesEndOnTime -lease-rounds 200 -seed 0 -timeout 1h

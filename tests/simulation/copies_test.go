@@ -108,27 +108,43 @@ func (s *sim) writeAfterCopies(ctx context.Context, n *node, interval time.Durat
 	}
 }
 
-// readAfterCopies fails the run if a member's linearizable get lacks a write since the copies came back.
+// readAfterCopies fails the run if a member keeps lacking a write that another one still has. All of them may lose it
+// together, when a member returns from a copy with a later term.
 func (s *sim) readAfterCopies(ctx context.Context, n *node, acknowledged map[string]int64) {
-	kv := clientv3.NewKVFromKVClient(pb.NewKVClient(s.office.to(n)), nil)
 	for sleep(ctx, time.Second) {
 		due := map[string]int64{}
 		s.locked(func() { maps.Copy(due, acknowledged) })
-		_ = within(ctx, attemptTimeout, func(ctx context.Context) error {
-			got, err := kv.Get(ctx, afterCopiesPrefix, clientv3.WithPrefix())
-			if err != nil {
-				return err
+		missing, ok := s.lacks(ctx, n, due)
+		if !ok || len(missing) == 0 {
+			continue
+		}
+		for _, other := range s.all() {
+			theirs, ok := s.lacks(ctx, other, missing)
+			if !ok || len(theirs) == len(missing) {
+				continue
 			}
-			s.count(countAgreed, 1)
-			for _, found := range got.Kvs {
-				if due[string(found.Key)] == found.ModRevision {
-					delete(due, string(found.Key))
-				}
+			if still, ok := s.lacks(ctx, n, missing); ok && len(still) > len(theirs) {
+				s.fail(membersAgree, "%s lacks %d acknowledged writes that %s has", n, len(still)-len(theirs), other)
 			}
-			for key, revision := range due {
-				s.fail(membersAgree, "%s lacks %d acknowledged writes, such as %s at revision %d", n, len(due), key, revision)
-			}
-			return nil
-		})
+		}
 	}
+}
+
+// lacks returns the writes, by key and revision, that a linearizable get through n does not show.
+func (s *sim) lacks(ctx context.Context, n *node, writes map[string]int64) (missing map[string]int64, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	kv := clientv3.NewKVFromKVClient(pb.NewKVClient(s.office.to(n)), nil)
+	got, err := kv.Get(ctx, afterCopiesPrefix, clientv3.WithPrefix())
+	if err != nil {
+		return nil, false
+	}
+	s.count(countAgreed, 1)
+	missing = maps.Clone(writes)
+	for _, found := range got.Kvs {
+		if missing[string(found.Key)] == found.ModRevision {
+			delete(missing, string(found.Key))
+		}
+	}
+	return missing, true
 }

@@ -28,6 +28,7 @@ func mutants() []mutant {
 		changes: []mutation.Change{
 			{File: "stages/apply/backlog.go", Old: "if !s.backlog.waiting.Load() {", New: "if true {"},
 			{File: "stages/apply/batch.go", Old: " && !batches[len(batches)-1].(Batch).Missed", New: " && true"},
+			{File: "stages/replicate/config.go", Old: "if s.QuotaBytes > 0 {", New: "if false {"},
 		},
 	}, {
 		name: "each renewal after an election waits for a commit", breaks: leaseLives, seed: 1,
