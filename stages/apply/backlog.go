@@ -1,6 +1,9 @@
 package apply
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 const (
 	// backlogShare is the part of the database file by which missed entries may run ahead of a compaction.
@@ -9,6 +12,8 @@ const (
 	backlogBytesMin = 512 << 10
 	// queuedBytesMax is about the most by which the entries that a follower has received can grow its file.
 	queuedBytesMax = 256 << 20
+	// burstGapMax is the most time between two compactions of a burst.
+	burstGapMax = int64(time.Second)
 )
 
 // backlog keeps a member that catches up from outrunning its compactions.
@@ -17,14 +22,32 @@ const (
 // nearly all that the member has missed, and could exceed a quota that its peers are far from. So apply takes no
 // further batch until the compactions that it has passed are committed, which lets new records reuse their pages.
 //
-// A follower cannot always tell that it has missed entries: a link or a stall may have held up those that were sent in
-// time. So it also waits once any entries have used up much of the room under its quota. With room to spare, a member
-// that keeps up never waits, however long a compaction takes.
+// Only missed entries and bursts count. A member that keeps up never waits, however long a compaction takes.
 type backlog struct {
-	// The bytes that were applied while a compaction was unfinished: of missed entries, and of all that came from a leader.
-	missed, followed int64
-
+	bytes   int64 // of missed entries, applied while a compaction was unfinished
+	burst   burst
 	waiting atomic.Bool // apply writes, and the compactor reads
+}
+
+// burst recognizes entries that were sent in time, but that a link or a stall has held up. They do not count as missed,
+// yet arrive all at once. It shows in compactions that follow each other closely, with many bytes between them.
+type burst struct {
+	compacted, at int64 // the revision of the last compaction, and when it was applied
+	bytes         int64 // since the first compaction of the burst
+}
+
+// note takes the applied bytes and the compacted revision after them. If they have passed a further compaction of a
+// burst, it returns the size of that burst. Otherwise it returns 0.
+func (b *burst) note(now, compacted, bytes int64) int64 {
+	b.bytes += bytes
+	if compacted == b.compacted {
+		return 0
+	}
+	if b.compacted == 0 || now-b.at > burstGapMax {
+		b.bytes = 0
+	}
+	b.compacted, b.at = compacted, now
+	return b.bytes
 }
 
 // noteMissed accounts for applied batches, after their compactions were handed to the compactor. The database already
@@ -33,29 +56,27 @@ func (s *Stage) noteMissed(batches []Message, first uint64) {
 	if !s.compacting && len(s.finished) == 0 {
 		return
 	}
-	follows := s.cfg.LeaderTerm() == 0
+	var applied int64
 	for _, m := range batches {
 		b := m.(Batch)
 		for _, e := range b.Entries {
 			if e.GetIndex() < first {
 				continue
 			}
-			bytes := int64(len(e.Data)) + putOverhead
+			applied += int64(len(e.Data)) + putOverhead
 			if b.Missed {
-				s.backlog.missed += bytes
-			}
-			if follows {
-				s.backlog.followed += bytes
+				s.backlog.bytes += int64(len(e.Data)) + putOverhead
 			}
 		}
 	}
 	total, inUse := s.cfg.Backend.Size()
-	allowed, cramped := total/backlogShare, false
+	allowed, bursts := total/backlogShare, false
 	if quota := s.cfg.QuotaBytes; quota > 0 {
 		allowed = min(allowed, max(quota-total, 0)/4)
-		cramped = s.backlog.followed > max((quota-inUse)/4, backlogBytesMin)
+		burstBytes := s.backlog.burst.note(s.cfg.Now(), s.store.CompactRevision(), applied)
+		bursts = burstBytes > max((quota-inUse)/4, backlogBytesMin) && s.cfg.LeaderTerm() == 0
 	}
-	s.backlog.waiting.Store(cramped || s.backlog.missed > max(allowed, backlogBytesMin))
+	s.backlog.waiting.Store(bursts || s.backlog.bytes > max(allowed, backlogBytesMin))
 }
 
 // awaitsCompaction reports whether apply must take no further batch. A member that leads or is stopping receives no
@@ -76,6 +97,6 @@ func (s *Stage) awaitsCompaction() bool {
 
 // clear lets apply go on, once every compaction is committed.
 func (b *backlog) clear() {
-	b.missed, b.followed = 0, 0
+	b.bytes, b.burst = 0, burst{}
 	b.waiting.Store(false)
 }

@@ -14,7 +14,7 @@
 //     the contract names. A view never changes. An entry is synced on a majority, but perhaps not on this member, so
 //     apply writes nothing to the disk itself: the backend commits it only once the local WAL has it.
 //   - When full: it waits for watch and expire, and for the backend once two buffers are sealed and the third is full.
-//     After an absence or near its quota, a follower also waits for the compactions that it has passed (backlog.go).
+//     After an absence or in a burst, a follower also waits for the compactions that it has passed (backlog.go).
 //     replicate then keeps what it may not send. Results and acknowledgements never wait.
 //   - Restart: New rebuilds members, leases, keys, auth and alarms from the backend. Run first sends all leases to
 //     expire and the revision to watch. An interrupted compaction resumes. Login tokens are lost.
