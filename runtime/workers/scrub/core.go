@@ -142,7 +142,8 @@ func (c *core) tick(s *situation) {
 	if s.precautionary && len(s.announced) > c.present { // a member that has returned may decide
 		c.wanted, c.askAt, c.backoff = true, s.now, 0
 	}
-	if c.status.mismatch && slices.ContainsFunc(c.disputed, s.membership.lacks) { // it may be the one that differed
+	// A member that was removed may be the one that differed. Only a pass that begins without it can show that.
+	if c.status.mismatch && slices.ContainsFunc(c.disputed, s.membership.lacks) && c.last.Ended {
 		c.disputed, c.wanted, c.askAt, c.backoff = nil, true, s.now, 0
 	}
 	c.present = len(s.announced)
@@ -283,7 +284,7 @@ func (c *core) endPass(s *situation) {
 		c.wanted, c.backoff = s.fenced && (!c.out.lift || again), 0
 		c.passClean(s, c.covered.began, "compared")
 	} else if c.sawMismatch {
-		c.status.passAgreed = false
+		c.status.passAgreed, c.wanted = false, c.wanted && s.fenced
 	}
 	c.cover(coverage{})
 }

@@ -223,6 +223,15 @@ func TestMismatchEndsSoonAfterTheOutvotedMemberIsRemoved(t *testing.T) {
 	}
 }
 
+func TestRemovalCausesOnlyOnePassIfTheRestStillDiffer(t *testing.T) {
+	c := newCluster(3, testInterval)
+	c.members[1].alter = changedValue
+	c.run(testInterval + time.Minute)
+	c.members[1].fence, c.members, c.starts = "", c.members[:2], nil
+	c.run(testInterval / 2)
+	c.expectRounds(t, 0, 1, 1, 1, 2)
+}
+
 func TestMemberWithAnotherMembershipIsToldToStop(t *testing.T) {
 	c := newCluster(3, testInterval)
 	m, odd := c.members[2], membership{Voters: []uint64{3}}
