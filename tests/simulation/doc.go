@@ -52,6 +52,9 @@
 // but nothing measures the process. Clocks do not jump, and the kernel's socket state is missing. There is no etcd, no
 // older release, no S3, no websocket and no change of certificates. Tests with real processes cover those.
 //
-// A member that is cut off from a leader which the others still reach need not serve. Package scenarios has the
-// situations that are written by hand.
+// A killed process can still finish an upload to the archive, or a backup.
+//
+// A member that is cut off from a leader which the others still reach need not serve. Nor need any member under a slow
+// leader that the operator has chosen, or that follows a handover. Package scenarios has the situations that are
+// written by hand.
 package simulation

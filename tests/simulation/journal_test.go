@@ -14,7 +14,7 @@ import (
 type outcome struct {
 	Broken  promise
 	Failure string
-	History []string       // the faults, the operator's steps and their visible effects
+	History []string       `json:"-"` // the faults, the operator's steps and their effects; it comes from the log
 	Virtual time.Duration  // that has passed
 	Counts  map[string]int // of what the mechanisms and the clients have done
 }
@@ -49,13 +49,18 @@ func (j *journal) count(name string, n int) {
 	j.outcome.Counts[name] += n
 }
 
-// note adds a line to the history.
-func (j *journal) note(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	j.log.Named("simulation").Info(text)
+func (j *journal) counted(name string) int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.outcome.History = append(j.outcome.History, fmt.Sprintf("%10s %s", j.at(time.Now()), text))
+	return j.outcome.Counts[name]
+}
+
+// historyLogger is the name under which the history stands in the log.
+const historyLogger = "simulation"
+
+// note adds a line to the history.
+func (j *journal) note(format string, args ...any) {
+	j.log.Named(historyLogger).Info(fmt.Sprintf(format, args...))
 }
 
 // fail ends the run.

@@ -76,10 +76,12 @@ type leaseHolder struct {
 	dice      dice
 	leases    []*lease
 	abandoned []*lease
+	delayed   time.Duration // by excused timeouts, in this round and the last
 }
 
 func (h *leaseHolder) run(ctx context.Context) {
 	for began := time.Now(); ctx.Err() == nil; began = time.Now() {
+		before := h.delayed
 		granted := make(chan []*lease, 1)
 		go func(n int) { granted <- h.grant(ctx, n) }(h.count - len(h.leases))
 		for batch := range slices.Chunk(slices.Clone(h.leases), h.batch()) {
@@ -89,7 +91,7 @@ func (h *leaseHolder) run(ctx context.Context) {
 		if i >= 0 && h.dice.chance(0.5) {
 			h.abandoned, h.leases = append(h.abandoned, h.leases[i]), slices.Delete(h.leases, i, i+1)
 		}
-		h.leases = append(h.leases, <-granted...)
+		h.leases, h.delayed = append(h.leases, <-granted...), h.delayed-before
 		sleep(ctx, h.period-time.Since(began))
 	}
 	h.checkAbandoned()
@@ -141,22 +143,28 @@ func (s *sim) grant(ctx context.Context, c conn, ttl time.Duration, keyed bool) 
 func (h *leaseHolder) renew(ctx context.Context, batch []*lease) {
 	s, sent := h.sim, time.Now()
 	var ttls map[int64]int64
+	var called *node
 	err := within(ctx, renewalTimeout, func(ctx context.Context) error {
 		return h.route.usual(func(c conn) (err error) {
+			called = h.route.current
 			ttls, err = keepAlive(ctx, c, batch)
 			return err
 		})
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err != nil && time.Since(sent) >= renewalTimeout && h.excusesRenewal(called) {
+		h.delayed += renewalTimeout
+	}
 	for _, l := range batch {
 		switch ttl, answered := ttls[l.id]; {
 		case !answered:
-			l.excused = l.excused || s.excusesRenewal(err)
+			l.excused = l.excused || h.excusesRenewal(called)
 		case ttl > 0:
 			l.renewed, l.until, l.excused = sent, sent.Add(time.Duration(ttl)*time.Second), false
 			s.count(countRenewals, 1)
 		default:
+			l.excused = l.excused || h.delayed >= renewalSlack-renewalTimeout
 			s.judgeLoss(l)
 			h.leases = slices.DeleteFunc(h.leases, func(x *lease) bool { return x == l })
 		}
@@ -184,9 +192,12 @@ func keepAlive(ctx context.Context, c conn, leases []*lease) (map[int64]int64, e
 }
 
 // excusesRenewal reports whether etcd might have failed a renewal now too.
-func (s *sim) excusesRenewal(err error) bool {
-	unwell := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.troubles > 0 || n.leaving || !n.voter })
-	return unwell || time.Since(s.health.unwellAt) < outageMax || is(err, errNotForLearners) || s.health.alarm()
+func (h *leaseHolder) excusesRenewal(called *node) bool {
+	s := h.sim
+	unwell := slices.ContainsFunc(s.nodes, func(n *node) bool {
+		return n.troubles > 0 || n.leaving || !n.voter && h.route.kind == throughProxy
+	})
+	return unwell || !called.voter || called.retired || time.Since(s.health.unwellAt) < outageMax || s.health.alarm()
 }
 
 // judgeLoss fails the run if a lease has ended before its time, or although etcd would have kept it.

@@ -40,6 +40,7 @@ func (s *sim) startContenders(ctx context.Context, running *sync.WaitGroup) {
 	for id := range s.contenders {
 		name := fmt.Sprint("contender ", id)
 		d := s.dice("%s", name)
+		s.locked(func() { s.servedAt[lockName] = time.Now() })
 		all = append(all, &contender{
 			sim: s, name: name, route: s.newClient(name), dice: d, elects: elects, cancels: d.chance(0.4),
 			patience: 10*(s.commit+s.delay) + scale(d, 200*time.Millisecond, 2*time.Second),
@@ -123,7 +124,7 @@ func (c *contender) begin(all []*contender) {
 			s.fail(oneHolder, "%v gets the lock, which %v has held since %s", c, other, s.at(other.heldSince))
 		}
 	}
-	c.heldSince = now
+	c.heldSince, s.servedAt[lockName] = now, now
 	s.count(countHolds, 1)
 }
 

@@ -13,10 +13,12 @@ import (
 // name and labels in /metrics.
 type mechanism struct{ name, evidence string }
 
+const countHandovers = "handover by a slow leader"
+
 var mechanisms = []mechanism{
 	{"fast failover", "peer is gone"},
 	{"leadership transfer at a stop", "leadership transfer finished"},
-	{"handover by a slow leader", "transferring leadership because this member is slow"},
+	{countHandovers, "transferring leadership because this member is slow"},
 	{"resignation", `"commit-delay"`},
 	{"stepping down for a stalled disk", `sluice_leader_step_downs_total{reason="disk"}`},
 	{"stepping down for a full volume", `sluice_leader_step_downs_total{reason="space"}`},

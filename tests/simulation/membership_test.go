@@ -140,6 +140,7 @@ func (s *sim) remove(n *node) {
 		}
 		return err
 	})
+	s.locked(func() { n.leaving = !last })
 	if !last {
 		s.retire(n)
 	}

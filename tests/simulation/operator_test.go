@@ -63,7 +63,7 @@ func (s *sim) restartAll(faulty context.Context, d dice, _ *node) {
 func (s *sim) moveLeader(faulty context.Context, _ dice, n *node) {
 	var leader *node
 	var request pb.MoveLeaderRequest
-	s.locked(func() { leader, request.TargetID = s.health.leader, n.id })
+	s.locked(func() { leader, request.TargetID, s.health.chosen = s.health.leader, n.id, n })
 	if leader == nil || leader == n {
 		return
 	}
@@ -98,8 +98,7 @@ func (s *sim) harmData(faulty context.Context, d dice, n *node) {
 	var possible bool
 	var older cluster.Image
 	s.locked(func() {
-		unwell := slices.ContainsFunc(s.nodes, func(x *node) bool { return x.voter && !x.healthy() })
-		possible = n.voter && !unwell && s.health.voters >= 3 && s.health.disturbances == 0
+		possible = n.voter && n.healthy() && s.othersAreHealthy(n) && s.health.voters >= 3 && s.health.disturbances == 0
 		for _, c := range s.volumeCopies {
 			if c.of == n {
 				older = c.image
@@ -109,12 +108,13 @@ func (s *sim) harmData(faulty context.Context, d dice, n *node) {
 	if !possible {
 		return
 	}
+	began := time.Now()
 	up := s.takeDown(n, stop)
 	untrouble := s.trouble(n)
 	defer untrouble()
-	s.locked(func() { n.suspect = true })
+	s.locked(func() { n.suspect, possible = true, !s.disturbedSince(began) && s.othersAreHealthy(n) })
 	switch harm := d.IntN(3); {
-	case harm == 0 && older != nil:
+	case harm == 0 && older != nil && possible:
 		s.note("the operator puts the directory of %s back to its copy", n)
 		n.Restore(older)
 	case harm == 1 && s.auto:
@@ -130,6 +130,10 @@ func (s *sim) harmData(faulty context.Context, d dice, n *node) {
 		s.remove(n)
 		s.promote(s.addLearner(faulty, "voter"))
 	}
+}
+
+func (s *sim) othersAreHealthy(n *node) bool {
+	return !slices.ContainsFunc(s.nodes, func(x *node) bool { return x != n && x.voter && !x.healthy() })
 }
 
 // awaitService reports whether a suspect member takes writes again, before its operator loses patience.

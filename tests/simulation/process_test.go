@@ -11,6 +11,7 @@ import (
 	"runtime/metrics"
 	"runtime/pprof"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -47,7 +48,13 @@ func runSeed(t *testing.T, program string, seed uint64, dir string) outcome {
 		err = json.Unmarshal(text, &o)
 	}
 	if err != nil {
-		return outcome{Broken: "no member panics", Failure: fmt.Sprintf("%v\n%.4000s", err, output)}
+		o = outcome{Broken: "no member panics", Failure: fmt.Sprintf("%v\n%.4000s", err, output)}
+	}
+	log, _ := os.ReadFile(filepath.Join(dir, logName)) // without it, there is no history
+	for line := range strings.Lines(string(log)) {
+		if at, text, ok := strings.Cut(line, "\tINFO\t"+historyLogger+"\t"); ok {
+			o.History = append(o.History, fmt.Sprintf("%10s %s", at, strings.TrimSpace(text)))
+		}
 	}
 	return o
 }
@@ -87,7 +94,7 @@ func simulate(t *testing.T, seedText, dir string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := &sim{world: w, journal: newJournal(log, finish), cluster: c}
+		s := &sim{world: w, journal: newJournal(log, finish), cluster: c, servedAt: map[string]time.Time{}}
 		c.Logger = s.log
 		go func() {
 			for range time.Tick(time.Second) {

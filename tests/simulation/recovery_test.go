@@ -17,8 +17,8 @@ import (
 
 // awaitRecovery checks that trouble ends: every member catches up with a bounded number of bytes, and the status is OK.
 func (s *sim) awaitRecovery(troubles *sync.WaitGroup) {
-	troubles.Wait()
 	began, before := time.Now(), s.received()
+	troubles.Wait()
 	time.Sleep(outageMax / 2) // lets the referee see what the last returns do
 	s.insist("recover", func(ctx context.Context) error {
 		if err := s.endAlarm(ctx); err != nil {
@@ -29,14 +29,30 @@ func (s *sim) awaitRecovery(troubles *sync.WaitGroup) {
 	s.insist("the status", s.checkStatus)
 	s.note("all members have caught up, and the status is OK")
 
-	// A member may need a snapshot, the log, and one of them again. The rest is the traffic of the small clients.
+	// A member may need the whole log and a few snapshots. The rest is the traffic of the small clients.
 	var limit int64
-	s.locked(func() { limit = 3*(s.written+4<<20) + int64(time.Since(began).Seconds()*(1<<20)) })
+	s.locked(func() { limit = s.written + 10*(s.bulk.dataBytes+s.bulk.requestBytes()+1<<20) })
+	limit += int64(time.Since(began).Seconds() * (256 << 10))
 	for n, bytes := range s.received() {
 		if got := bytes - before[n]; got > limit {
 			s.fail(troubleEnds, "%s has received %d bytes since %s, want at most %d", n, got, s.at(began), limit)
 		}
 	}
+}
+
+// awaitClients checks that a write of each client succeeds again, on whatever route it has, and that the lock is taken.
+func (s *sim) awaitClients() {
+	began := time.Now()
+	s.insist("serve the clients again", func(context.Context) error {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for client, at := range s.servedAt {
+			if at.Before(began) {
+				return fmt.Errorf("%s has had no success since %s", client, s.at(at))
+			}
+		}
+		return nil
+	})
 }
 
 // received returns how many bytes each node has been sent by its peers.
@@ -79,9 +95,14 @@ func (s *sim) endAlarm(ctx context.Context) error {
 
 // checkCaughtUp makes a write through every voter, and waits for every member to have it.
 func (s *sim) checkCaughtUp(ctx context.Context) error {
-	_, members, err := s.listMembers(ctx)
+	client, members, err := s.listMembers(ctx)
 	if err != nil {
 		return err
+	}
+	for _, m := range members { // an addition that had timed out can follow the removal of its member
+		if m.Name == "" && !slices.ContainsFunc(s.all(), func(n *node) bool { return entryOf(members, n) == m }) {
+			_, _ = client.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: m.ID}) // the status decides
+		}
 	}
 	var revision int64
 	for _, n := range s.all() {

@@ -42,6 +42,8 @@ type standing struct {
 // health is what the referee knows about the cluster.
 type health struct {
 	leader       *node
+	term         uint64
+	chosen       *node // the last target of move-leader
 	voters       int
 	slowLeaderAt time.Time
 	fullVolumes  int
@@ -151,20 +153,26 @@ func (s *sim) survey(ctx context.Context, n *node) {
 			if status.Leader != status.Header.MemberId {
 				return nil
 			}
+			s.locked(func() { s.noteLeader(n, status.RaftTerm) })
 			list, err := pb.NewClusterClient(c).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
 			if err == nil {
-				s.locked(func() { s.noteLeader(n, status, list.Members) })
+				s.locked(func() { s.noteCluster(status, list.Members) })
 			}
 			return err
 		})
 	}
 }
 
-func (s *sim) noteLeader(leader *node, status *pb.StatusResponse, members []*pb.Member) {
-	h := &s.health
-	if h.leader != leader {
-		s.note("%s leads in term %d", leader, status.RaftTerm)
+func (s *sim) noteLeader(n *node, term uint64) {
+	if h := &s.health; term > h.term {
+		s.note("%s leads in term %d", n, term)
+		h.leader, h.term = n, term
 	}
+}
+
+// noteCluster takes what a leader has said whom a quorum has confirmed.
+func (s *sim) noteCluster(status *pb.StatusResponse, members []*pb.Member) {
+	h := &s.health
 	alarm := strings.Contains(strings.Join(status.Errors, ""), "NOSPACE")
 	if alarm != h.alarm() {
 		h.alarmSince = time.Time{}
@@ -176,7 +184,7 @@ func (s *sim) noteLeader(leader *node, status *pb.StatusResponse, members []*pb.
 	if !alarm {
 		h.clearAt = time.Now()
 	}
-	h.leader, h.voters = leader, countVoters(members)
+	h.voters = countVoters(members)
 	for _, n := range s.nodes {
 		m := entryOf(members, n)
 		n.id, n.voter = m.GetID(), m != nil && !m.IsLearner
@@ -185,20 +193,26 @@ func (s *sim) noteLeader(leader *node, status *pb.StatusResponse, members []*pb.
 
 // judgeService fails the run if a member owes its clients a response for too long.
 func (s *sim) judgeService() {
-	h, now, healthy := &s.health, time.Now(), 0
+	h, now, healthy, voters := &s.health, time.Now(), 0, s.health.voters
 	for _, n := range s.nodes {
-		if n.voter && n.healthy() {
+		switch {
+		case n.voter && n.healthy() && !n.leaving:
 			healthy++
-		} else if n.voter || n.troubles > 0 || n.leaving {
+		case n.voter || n.troubles > 0 || n.leaving:
 			h.unwellAt = now
 		}
+		if !n.voter && n.troubles > 0 && n.role != "replica" { // it may have been promoted since the last survey
+			voters++
+		}
 	}
-	quorum := healthy > h.voters/2
-	if h.leader != nil && (h.leader.slowed > 0 || h.leader.exemptions > 0) {
+	slow := h.leader != nil && (h.leader.slowed > 0 || h.leader.exemptions > 0)
+	if slow {
 		h.slowLeaderAt = now
 	}
+	// As the manual says, a leader that the operator has chosen may stay, and so may one soon after another handover.
+	stays := slow && (h.leader == h.chosen || s.counted(countHandovers) > 0)
 	for _, n := range s.nodes {
-		if !quorum || h.alarm() || !n.voter || !n.healthy() || n.exemptions > 0 || n.leaving {
+		if healthy <= voters/2 || stays || h.alarm() || !n.voter || !n.healthy() || n.exemptions > 0 || n.leaving {
 			n.owedSince = now
 		}
 		limit := outageMax
@@ -216,7 +230,7 @@ func (s *sim) judgeService() {
 func (s *sim) judgeAlarm() {
 	h, roomy := &s.health, 0
 	for _, n := range s.nodes {
-		if n.voter && !n.full {
+		if n.voter && !n.full && n.process != nil {
 			roomy++
 		}
 	}

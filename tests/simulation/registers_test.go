@@ -19,7 +19,8 @@ const registerKeys = 4
 // startRegisters starts the clients that read and write a few shared keys, and record what they see.
 func (s *sim) startRegisters(ctx context.Context, running *sync.WaitGroup) {
 	for id := range s.registers {
-		r, d := s.newClient(fmt.Sprint("register client ", id)), s.dice("register client %d", id)
+		r, d := s.newClient(registerClient(id)), s.dice("register client %d", id)
+		s.locked(func() { s.servedAt[registerClient(id)] = time.Now() })
 		mix := traffic.Mix{Rand: d.Rand, Keys: registerKeys, Value: s.newValue}
 		interval, timeout := scale(d, 50*time.Millisecond, 500*time.Millisecond), pick(d, time.Second, 10*time.Second)
 		running.Go(func() {
@@ -29,6 +30,8 @@ func (s *sim) startRegisters(ctx context.Context, running *sync.WaitGroup) {
 		})
 	}
 }
+
+func registerClient(id int) string { return fmt.Sprint("register client ", id) }
 
 func (s *sim) newValue() string {
 	s.mu.Lock()
@@ -48,6 +51,9 @@ func (s *sim) callRegister(client int, mix *traffic.Mix, c conn, timeout time.Du
 	if err == nil {
 		o.Outcome = history.Known
 		s.count(countCalls, 1)
+		if o.Request.Kind != history.Get {
+			s.locked(func() { s.servedAt[registerClient(client)] = time.Now() })
+		}
 	}
 	if err == nil || o.Request.Kind != history.Get {
 		s.recorder.Operation(o)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -211,41 +210,4 @@ func (s stream) RecvMsg(m any) error {
 func (c conn) put(ctx context.Context, key, value string) (revision int64, err error) {
 	response, err := pb.NewKVClient(c).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
 	return response.GetHeader().GetRevision(), err
-}
-
-// startProxy runs the proxy if a client may need it. It is restarted now and then, with the members of that time.
-func (s *sim) startProxy(faulty, running context.Context) {
-	if !slices.Contains(s.routes, throughProxy) {
-		return
-	}
-	s.proxyHost = s.cluster.NewHost()
-	s.locked(func() { s.clientHosts = append(s.clientHosts, s.proxyHost) })
-	d := s.dice("proxy")
-	serve := func(ctx context.Context) {
-		voters := slices.DeleteFunc(s.all(), func(n *node) bool { return n.role != "voter" })
-		err := s.proxyHost.ServeProxy(ctx, machines(voters), "--dial-keepalive-time=10s", "--dial-keepalive-timeout=10s",
-			"--endpoints-auto-sync-interval=5s")
-		if err != nil {
-			s.fail(troubleEnds, "the proxy exits: %v", err)
-		}
-	}
-	go func() {
-		for faulty.Err() == nil {
-			ctx, cancel := context.WithCancel(running)
-			restart := time.AfterFunc(scale(d, 20*time.Second, 10*time.Minute), func() {
-				if faulty.Err() == nil {
-					s.note("the proxy restarts")
-					defer s.disturb()()
-					cancel()
-					time.Sleep(10 * time.Second)
-				}
-			})
-			serve(ctx)
-			restart.Stop()
-			cancel()
-		}
-		if running.Err() == nil {
-			serve(running)
-		}
-	}()
 }

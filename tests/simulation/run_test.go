@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,6 +45,7 @@ type sim struct {
 	clientHosts  []*cluster.Host
 	health       health
 	volumeCopies []volumeCopy
+	servedAt     map[string]time.Time // when each client, or the lock, last had a success
 	values       int
 	written      int64 // bytes that the bulk load has sent
 	rolledBack   bool  // all directories have gone back to copies
@@ -68,7 +70,7 @@ func (s *sim) run() {
 	working, endWork := context.WithCancel(context.Background())
 	watching, endWatches := context.WithCancel(context.Background())
 	var writers, watchers, troubles sync.WaitGroup
-	s.startProxy(faulty, watching)
+	restartProxy := s.startProxy(faulty)
 	s.startReferee(working, &writers)
 	s.startObserver(watching, &watchers)
 	s.startBulkLoad(faulty, &troubles)
@@ -85,6 +87,10 @@ func (s *sim) run() {
 	endFaults()
 	s.note("the faults end")
 	s.awaitRecovery(&troubles)
+	if slices.ContainsFunc(s.all(), func(n *node) bool { return n.joiner }) {
+		restartProxy() // with authentication, it cannot list the members
+	}
+	s.awaitClients()
 
 	endWork()
 	writers.Wait()

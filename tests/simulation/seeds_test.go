@@ -27,6 +27,9 @@ var (
 	forFlag   = flag.Duration("for", 0, "run new seeds for this long")
 )
 
+// coveringRun is how long new seeds must run until every mechanism has to have acted.
+const coveringRun = 40 * time.Minute
+
 func TestMain(m *testing.M) {
 	optional.Tests("mutants", "TestSeedsFindKnownFaults")
 	m.Run()
@@ -50,6 +53,11 @@ func TestSeeds(t *testing.T) {
 		return true
 	})
 	t.Logf("%d seeds ran for %.2f virtual hours\n%s", ran, total.Virtual.Hours(), mechanismReport(total.Counts))
+	for _, name := range countedNames() {
+		if total.Counts[name] == 0 && *forFlag >= coveringRun {
+			t.Errorf("no world has had this: %s", name)
+		}
+	}
 }
 
 func chosenSeeds(t *testing.T) iter.Seq[uint64] {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,10 +50,15 @@ type Cluster struct {
 	members, hosts int
 }
 
-// TempDir is t.TempDir, but in memory if the system has such a file system: a real sync takes no virtual time, but much
+// TempDir is t.TempDir, but in memory if the system has room there: a real sync takes no virtual time, but much
 // real time.
 func TempDir(t testing.TB) string {
-	dir, err := os.MkdirTemp("/dev/shm", "sluice-simulation-")
+	const parent, freeBytesMin = "/dev/shm", 2 << 30
+	var volume syscall.Statfs_t
+	if syscall.Statfs(parent, &volume) != nil || int64(volume.Bavail)*int64(volume.Bsize) < freeBytesMin {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp(parent, "sluice-simulation-")
 	if err != nil {
 		return t.TempDir()
 	}

@@ -89,17 +89,17 @@ func (p *Process) run(ctx context.Context, cfg embed.Config) error {
 func (p *Process) finish(err error) {
 	p.member.cluster.frozen(func() {
 		p.ended, p.err = true, err
-		p.net.Kill()
 		if p.killed.Load() {
 			p.err = ErrKilled
 			p.crashed.putBack(p.member.Dir)
 			return
 		}
-		p.files.detach()
-		p.clock.detach()
 		if GaveUpOnDisk(err) { // its goroutines still hold the locks of the old files
 			p.member.Restore(readImage(p.member.Dir, ""))
 		}
+		p.net.Kill()
+		p.files.detach()
+		p.clock.detach()
 	})
 	close(p.done)
 }
