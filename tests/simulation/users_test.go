@@ -48,6 +48,20 @@ type user struct {
 	watching   int  // streams that have neither ended nor delivered afterRegrant
 }
 
+// leaderOrAny returns the member that an administrator calls. Waiting for one that lags would hide that it does.
+func (s *sim) leaderOrAny() *node {
+	n := s.office.anyNode()
+	s.locked(func() {
+		if leader := s.health.leader; leader != nil && !leader.retired {
+			n = leader
+		}
+	})
+	return n
+}
+
+// usersAtOnce is how many users have their permission at a time.
+const usersAtOnce = 4
+
 // users is the administrator who creates and revokes one user after another.
 type users struct {
 	sim    *sim
@@ -66,10 +80,13 @@ func (s *sim) startRevocations(faulty, watching context.Context, running *sync.W
 		for n := 0; sleep(faulty, upTo(d, time.Second)); n++ {
 			// A grant whose outcome is unknown could follow its revocation, so a user with one is left alone.
 			u := &user{sim: s, name: fmt.Sprint("user", n)}
-			u.role, u.route = pick(d, u.name, u.name, "root"), pick(d, us.routes...).as(u.name)
-			if within(faulty, 2*attemptTimeout, u.create) == nil {
-				us.all = append(us.all, u)
-				u.live(faulty, watching, d)
+			u.role, u.route = pick(d, u.name, "root"), pick(d, us.routes...).as(u.name)
+			if within(faulty, 2*attemptTimeout, u.create) != nil {
+				continue
+			}
+			us.all = append(us.all, u)
+			if oldest := len(us.all) - usersAtOnce; oldest >= 0 {
+				us.all[oldest].live(faulty, watching, d)
 			}
 		}
 	})
@@ -85,7 +102,7 @@ func (u *user) permission() *authpb.Permission {
 }
 
 func (u *user) create(ctx context.Context) error {
-	admin := pb.NewAuthClient(u.sim.office.anyMember())
+	admin := pb.NewAuthClient(u.sim.office.to(u.sim.leaderOrAny()))
 	_, err := admin.UserAdd(ctx, &pb.AuthUserAddRequest{Name: u.name, Password: u.name})
 	if err == nil && u.role != "root" {
 		_, err = admin.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: u.role})
@@ -94,8 +111,13 @@ func (u *user) create(ctx context.Context) error {
 		err = u.grant(ctx, admin)
 	}
 	if err == nil {
-		_, err = u.route.anyMember().put(ctx, u.key(), "")
+		err = u.use(ctx)
 	}
+	return err
+}
+
+func (u *user) use(ctx context.Context) error {
+	_, err := pb.NewKVClient(u.route.to(u.sim.leaderOrAny())).Range(ctx, &pb.RangeRequest{Key: []byte(u.key())})
 	return err
 }
 
@@ -112,7 +134,7 @@ func (u *user) grant(ctx context.Context, admin pb.AuthClient) (err error) {
 // revoke returns once the revocation has, in one of the ways that an administrator has.
 func (u *user) revoke(ctx context.Context, way int) error {
 	return persist(ctx, func(ctx context.Context) (err error) {
-		switch admin := pb.NewAuthClient(u.sim.office.anyMember()); {
+		switch admin := pb.NewAuthClient(u.sim.office.to(u.sim.leaderOrAny())); {
 		case way == 0:
 			_, err = admin.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: u.name})
 		case way == 1 && u.role != "root":
@@ -134,6 +156,8 @@ func (u *user) live(faulty, watching context.Context, d dice) {
 		watching, cancel = context.WithCancel(watching)
 		defer time.AfterFunc(abandonedCallMax, cancel)
 	}
+	// Its token may be outdated by now.
+	_ = within(faulty, probeTimeout, u.use)
 	for range 2 {
 		go u.watch(watching, u.route.anyMember())
 	}
@@ -153,7 +177,9 @@ func (u *user) live(faulty, watching context.Context, d dice) {
 	}
 	sleep(faulty, upTo(d, time.Second))
 	s.locked(func() { u.regranting = true })
-	err := persist(faulty, func(ctx context.Context) error { return u.grant(ctx, pb.NewAuthClient(s.office.anyMember())) })
+	err := persist(faulty, func(ctx context.Context) error {
+		return u.grant(ctx, pb.NewAuthClient(s.office.to(s.leaderOrAny())))
+	})
 	if err == nil && u.write(faulty, afterRegrant) == nil {
 		s.locked(func() { u.regranted = true })
 	}
@@ -161,7 +187,7 @@ func (u *user) live(faulty, watching context.Context, d dice) {
 
 func (u *user) write(ctx context.Context, value string) error {
 	return persist(ctx, func(ctx context.Context) error {
-		_, err := u.sim.office.anyMember().put(ctx, u.key(), value)
+		_, err := u.sim.office.to(u.sim.leaderOrAny()).put(ctx, u.key(), value)
 		return err
 	})
 }
