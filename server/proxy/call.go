@@ -117,7 +117,7 @@ func (p *proxy) call(_ any, down grpc.ServerStream) error {
 	}
 	var err error
 	if h := p.handlers[method]; h != nil {
-		err = h(down)
+		err = revealed(h(down))
 	} else {
 		err = forward(p.connFor(method), method, down)
 	}

@@ -83,7 +83,7 @@ func dialOptions(requestMax, answerMax int) []grpc.DialOption {
 	again.BaseDelay, again.MaxDelay = 50*time.Millisecond, 2*time.Second
 	return []grpc.DialOption{
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: again, MinConnectTimeout: 5 * time.Second}),
-		grpc.WithChainUnaryInterceptor(repeatAfterAuthChange),
+		grpc.WithChainUnaryInterceptor(hideRefusedToken),
 		grpc.WithDisableServiceConfig(), grpc.WithDefaultServiceConfig(serviceConfig),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(answerMax), grpc.MaxCallSendMsgSize(requestMax)),
 	}

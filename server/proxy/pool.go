@@ -111,7 +111,7 @@ func (p *pool) acquire() (*pooledConn, error) {
 			return c, nil
 		}
 	}
-	client, err := newRelayClient(p.config) // the configured endpoints decide about TLS
+	client, err := clientv3.New(p.config) // the configured endpoints decide about TLS
 	if err != nil {
 		return nil, err
 	}

@@ -94,7 +94,7 @@ type proxy struct {
 
 // newProxy makes a proxy that answers from the cluster that config describes.
 func newProxy(s settings, config clientv3.Config, log *zap.Logger) (*proxy, error) {
-	client, err := newRelayClient(config)
+	client, err := clientv3.New(config)
 	if err != nil {
 		return nil, err
 	}

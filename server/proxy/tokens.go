@@ -5,35 +5,45 @@ import (
 	"errors"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 )
 
-// authAttemptsMax is how often a call is sent while its auth revision is refused as old.
+// authAttemptsMax is how often a call is sent while its auth revision is refused as old. After a change of users or
+// roles has overtaken a call, a simple token is still valid, but a JWT is not.
 const authAttemptsMax = 3
 
-// newRelayClient returns a client for calls that carry the tokens of the proxy's own clients.
-//
-// etcd's client answers a refused token by logging in and repeating the call, up to a hundred times. The proxy cannot
-// log in, so its client would wait for seconds, and might time out before it learns that it must log in itself.
-func newRelayClient(config clientv3.Config) (*clientv3.Client, error) {
-	client, err := clientv3.New(config)
-	if err == nil {
-		client.Token = "relayed" // turns those repetitions off; it is not sent, because the configuration has none
-	}
-	return client, err
-}
+// refusedToken hides a member's refusal of a token from etcd's client, which recognizes errors by their text. That client
+// would log in and repeat the call, up to a hundred times. The proxy cannot log in, so its own client would wait for
+// seconds, and might time out before it learns that it must log in itself.
+type refusedToken struct{ cause error }
 
-// repeatAfterAuthChange repeats a call that a change of users or roles has overtaken. A simple token is still valid then.
-func repeatAfterAuthChange(
+func (refusedToken) Error() string { return "the member has refused the token" }
+
+func (r refusedToken) GRPCStatus() *status.Status { return status.New(status.Code(r.cause), r.Error()) }
+
+// hideRefusedToken is an interceptor below that of etcd's client.
+func hideRefusedToken(
 	ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	options ...grpc.CallOption,
-) (err error) {
-	for range authAttemptsMax {
-		err = invoke(ctx, method, request, response, conn, options...)
-		if !errors.Is(rpctypes.Error(err), rpctypes.ErrAuthOldRevision) {
-			break
+) error {
+	for attempt := 1; ; attempt++ {
+		err := invoke(ctx, method, request, response, conn, options...)
+		old := errors.Is(rpctypes.Error(err), rpctypes.ErrAuthOldRevision)
+		switch {
+		case old && attempt < authAttemptsMax:
+		case old || errors.Is(rpctypes.Error(err), rpctypes.ErrInvalidAuthToken):
+			return refusedToken{err}
+		default:
+			return err
 		}
+	}
+}
+
+// revealed returns the member's own error for a refused token, and any other error as it is.
+func revealed(err error) error {
+	if refused, ok := errors.AsType[refusedToken](err); ok {
+		return refused.cause
 	}
 	return err
 }
