@@ -287,7 +287,7 @@ func (s *watchStream) mayWatch(r *pb.WatchCreateRequest) (h *pb.ResponseHeader, 
 	case codes.PermissionDenied, codes.Unauthenticated, codes.InvalidArgument:
 		s.hub.mu.Lock()
 		defer s.hub.mu.Unlock()
-		return s.hub.header, err.Error(), nil
+		return s.hub.header, revealed(err).Error(), nil
 	}
 	return nil, "", err
 }

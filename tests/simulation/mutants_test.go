@@ -39,7 +39,7 @@ func mutants() []mutant {
 		name: "all holds of a lease have the same key", breaks: oneHolder, seed: 5,
 		changes: []mutation.Change{{File: "server/rpc/internal/concurrency/key.go", Old: "if !p.unique {", New: "if true {"}},
 	}, {
-		name: "a lagging member obeys a deleted administrator", breaks: revokedStays, seed: 1,
+		name: "a lagging member obeys a deleted administrator", breaks: revokedStays, seed: 10,
 		changes: []mutation.Change{{
 			File: "server/rpc/identity.go", Old: "\t\treturn nil\n\t}\n\treturn s.barrierForWrite(ctx)", New: "}\nreturn nil",
 		}},

@@ -71,7 +71,10 @@ func chosenSeeds(t *testing.T) iter.Seq[uint64] {
 	case *seedFlag != 0:
 		return slices.Values(slices.Repeat([]uint64{*seedFlag}, *timesFlag))
 	}
-	return slices.Values(longtest.Pick([]uint64{1, 2}, []uint64{1, 2, 3}))
+	if longtest.Enabled() {
+		return slices.Values([]uint64{48, 1, 2, 3, 4, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19})
+	}
+	return slices.Values([]uint64{5, 6})
 }
 
 // seedsFrom counts up from first until the time is over.
