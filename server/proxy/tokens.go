@@ -13,9 +13,9 @@ import (
 // roles has overtaken a call, a simple token is still valid, but a JWT is not.
 const authAttemptsMax = 3
 
-// refusedToken hides a member's refusal of a token from etcd's client, which recognizes errors by their text. That client
-// would log in and repeat the call, up to a hundred times. The proxy cannot log in, so its own client would wait for
-// seconds, and might time out before it learns that it must log in itself.
+// refusedToken hides a member's refusal of a token from etcd's client, which recognizes errors by their text. That
+// client would log in and repeat the call, up to a hundred times. The proxy cannot log in, so its own client would wait
+// for seconds, and might time out before it learns that it must log in itself.
 type refusedToken struct{ cause error }
 
 func (refusedToken) Error() string { return "the member has refused the token" }

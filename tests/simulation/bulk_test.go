@@ -70,7 +70,9 @@ func (s *sim) overwrite(ctx context.Context, r *route, d dice) {
 		s.locked(func() { s.written += b.requestBytes() })
 		uncompacted += b.requestBytes()
 		if uncompacted >= b.dataBytes/2 && !b.leavesHistory {
-			_ = persist(ctx, func(ctx context.Context) error { return r.usual(func(c conn) error { return s.compact(ctx, c) }) })
+			_ = persist(ctx, func(ctx context.Context) error {
+				return r.usual(func(c conn) error { return s.compact(ctx, c) })
+			})
 			uncompacted = 0
 			if d.chance(0.2) {
 				_ = within(ctx, attemptTimeout, func(ctx context.Context) error { return list(ctx, r.anyMember()) })

@@ -53,11 +53,12 @@ func newestCopies(copies []volumeCopy) (newest []volumeCopy) {
 	return newest
 }
 
-// goBackToCopies starts the cluster from the copies of some moment. That loses writes and repeats revisions, and members
-// may refuse to run. The only promise is that those that serve agree.
+// goBackToCopies starts the cluster from the copies of some moment. That loses writes and repeats revisions, and
+// members may refuse to run. The only promise is that those that serve agree.
 func (s *sim) goBackToCopies(d dice) {
 	nodes := s.all()
-	usable := slices.DeleteFunc(slices.Clone(s.volumeCopies), func(c volumeCopy) bool { return !slices.Contains(nodes, c.of) })
+	retired := func(c volumeCopy) bool { return !slices.Contains(nodes, c.of) }
+	usable := slices.DeleteFunc(slices.Clone(s.volumeCopies), retired)
 	first := min(len(nodes), len(usable))
 	copies := newestCopies(usable[:first+d.IntN(len(usable)-first+1)])
 	if d.chance(0.3) { // or else they are restored in the order in which they were taken

@@ -33,8 +33,8 @@
 //     no later value reaches them (users_test.go).
 //   - A member serves only the cluster's data, also after directories have gone back to copies (copies_test.go,
 //     observer_test.go).
-//   - Trouble ends. A member that has its data never exits by itself. Once the faults stop, it catches up with a bounded
-//     number of bytes, and the status is OK (nodes_test.go, recovery_test.go).
+//   - Trouble ends. A member that has its data never exits by itself. Once the faults stop, it catches up with a
+//     bounded number of bytes, and the status is OK (nodes_test.go, recovery_test.go).
 //
 // # A failure
 //

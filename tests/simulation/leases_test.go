@@ -49,7 +49,8 @@ func (h leaseHabit) batch() int {
 }
 
 func (h leaseHabit) String() string {
-	return fmt.Sprintf("a client renews %d leases of %v every %v; on a stream: %t", h.count, h.ttl, round(h.period), h.streamed)
+	return fmt.Sprintf("a client renews %d leases of %v every %v; on a stream: %t",
+		h.count, h.ttl, round(h.period), h.streamed)
 }
 
 // lease is what a client knows about one of its leases.

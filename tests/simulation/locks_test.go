@@ -71,7 +71,9 @@ func (c *contender) session(ctx context.Context, all []*contender) {
 	defer lost()
 	go c.renew(ctx, l, lost)
 	for sleep(ctx, upTo(c.dice, c.holds/2)) {
-		release, ok := repeat(ctx, c, func(ctx context.Context, via conn) (releaser, error) { return c.acquire(ctx, via, l) })
+		release, ok := repeat(ctx, c, func(ctx context.Context, via conn) (releaser, error) {
+			return c.acquire(ctx, via, l)
+		})
 		if !ok {
 			return
 		}
@@ -133,7 +135,9 @@ func (c *contender) String() string {
 }
 
 // repeat starts attempts until the newest one succeeds or ctx ends.
-func repeat[T any](ctx context.Context, c *contender, attempt func(context.Context, conn) (T, error)) (result T, ok bool) {
+func repeat[T any](
+	ctx context.Context, c *contender, attempt func(context.Context, conn) (T, error),
+) (result T, ok bool) {
 	for ; ctx.Err() == nil; sleep(ctx, retryPause/4) {
 		call, cancel := context.WithTimeout(ctx, abandonedCallMax)
 		via, done := c.route.anyMember(), make(chan T, 1)

@@ -22,6 +22,7 @@ type mutant struct {
 }
 
 func mutants() []mutant {
+	const checkpoints = "stages/expire/core_checkpoint.go"
 	return []mutant{{
 		name: "a returning member outruns its compactions", breaks: quorumServes, seed: 15,
 		changes: []mutation.Change{
@@ -32,12 +33,14 @@ func mutants() []mutant {
 	}, {
 		name: "each renewal after an election waits for a commit", breaks: leaseLives, seed: 48,
 		changes: []mutation.Change{
-			{File: "stages/expire/core_checkpoint.go", Old: "c.clock.monotonic(limit-grace-l.ttl*second)", New: "math.MinInt64"},
-			{File: "stages/expire/core_checkpoint.go", Old: "lateRenewalsMax = 8", New: "lateRenewalsMax = 1 << 30"},
+			{File: checkpoints, Old: "c.clock.monotonic(limit-grace-l.ttl*second)", New: "math.MinInt64"},
+			{File: checkpoints, Old: "lateRenewalsMax = 8", New: "lateRenewalsMax = 1 << 30"},
 		},
 	}, {
 		name: "all holds of a lease have the same key", breaks: oneHolder, seed: 5,
-		changes: []mutation.Change{{File: "server/rpc/internal/concurrency/key.go", Old: "if !p.unique {", New: "if true {"}},
+		changes: []mutation.Change{
+			{File: "server/rpc/internal/concurrency/key.go", Old: "if !p.unique {", New: "if true {"},
+		},
 	}, {
 		name: "a lagging member obeys a deleted administrator", breaks: revokedStays, seed: 10,
 		changes: []mutation.Change{{
@@ -72,7 +75,7 @@ func mutants() []mutant {
 	}, {
 		name: "the WAL is not synced", breaks: troubleEnds, seed: 448,
 		changes: []mutation.Change{
-			{File: "tests/simulation/cluster/disk.go", Old: "f.fs.awaitSync(); err != nil {", New: "f.fs.awaitSync(); true {"},
+			{File: "tests/simulation/cluster/disk.go", Old: "awaitSync(); err != nil {", New: "awaitSync(); true {"},
 		},
 	}, {
 		name: "reads pass no barrier", breaks: linearizable, seed: 450,

@@ -43,7 +43,8 @@ func (s *sim) startObserver(ctx context.Context, running *sync.WaitGroup) {
 	running.Go(func() {
 		s.forEachNode(ctx, func(ctx context.Context, n *node) {
 			for ok := true; ok; ok = sleep(ctx, 100*time.Millisecond) {
-				_ = watch(ctx, s.office.to(n), prefixWatch(observedPrefix, s.observedThrough()+1), func(r *pb.WatchResponse) error {
+				create := prefixWatch(observedPrefix, s.observedThrough()+1)
+				_ = watch(ctx, s.office.to(n), create, func(r *pb.WatchResponse) error {
 					s.locked(func() { s.observe(n, traffic.WatchResponse(r).Changes) })
 					return cancellation(r)
 				})
@@ -81,7 +82,8 @@ func (s *sim) observe(from *node, changes []history.Change) {
 
 func prefixWatch(prefix string, from int64) *pb.WatchCreateRequest {
 	return &pb.WatchCreateRequest{
-		Key: []byte(prefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(prefix)), StartRevision: from, ProgressNotify: true,
+		Key: []byte(prefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(prefix)),
+		StartRevision: from, ProgressNotify: true,
 	}
 }
 

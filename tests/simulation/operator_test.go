@@ -156,12 +156,12 @@ func (s *sim) awaitService(n *node) (serves bool) {
 
 // checkUndamaged compares a member's hash with that of any other.
 func (s *sim) checkUndamaged(ctx context.Context, n *node) error {
-	own, err := pb.NewMaintenanceClient(s.office.to(n)).HashKV(ctx, &pb.HashKVRequest{})
+	own, err := s.hashOf(ctx, n, 0)
 	if err != nil {
 		return err
 	}
 	for _, other := range s.all() {
-		theirs, err := pb.NewMaintenanceClient(s.office.to(other)).HashKV(ctx, &pb.HashKVRequest{Revision: own.HashRevision})
+		theirs, err := s.hashOf(ctx, other, own.HashRevision)
 		if other != n && err == nil && theirs.CompactRevision == own.CompactRevision && theirs.Hash == own.Hash {
 			return nil
 		}

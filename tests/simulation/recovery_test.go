@@ -70,7 +70,8 @@ func (s *sim) received() map[*node]int64 {
 func (s *sim) endAlarm(ctx context.Context) error {
 	var needed bool
 	s.locked(func() {
-		needed = s.health.alarm() && s.bulk.quotaBytes > 0 || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.full })
+		needed = s.health.alarm() && s.bulk.quotaBytes > 0 ||
+			slices.ContainsFunc(s.nodes, func(n *node) bool { return n.full })
 	})
 	if !needed {
 		return nil
@@ -163,6 +164,10 @@ func (s *sim) isUnexpected(f findings.Finding) bool {
 	return true
 }
 
+func (s *sim) hashOf(ctx context.Context, n *node, revision int64) (*pb.HashKVResponse, error) {
+	return pb.NewMaintenanceClient(s.office.to(n)).HashKV(ctx, &pb.HashKVRequest{Revision: revision})
+}
+
 // checkHashes compares the members' data.
 func (s *sim) checkHashes() {
 	s.insist("compare the hashes", func(ctx context.Context) error {
@@ -170,7 +175,7 @@ func (s *sim) checkHashes() {
 		nodes := s.all()
 		for _, n := range nodes {
 			s.scrape(ctx, n)
-			hash, err := pb.NewMaintenanceClient(s.office.to(n)).HashKV(ctx, &pb.HashKVRequest{Revision: first.GetHashRevision()})
+			hash, err := s.hashOf(ctx, n, first.GetHashRevision())
 			switch {
 			case is(err, errNotForLearners):
 			case err != nil:

@@ -149,7 +149,8 @@ func (s *sim) survey(ctx context.Context, n *node) {
 			if err != nil {
 				return err
 			}
-			s.locked(func() { n.full = s.bulk.quotaBytes > 0 && status.DbSize+s.bulk.requestBytes() >= s.bulk.quotaBytes*4/5 })
+			quota := s.bulk.quotaBytes
+			s.locked(func() { n.full = quota > 0 && status.DbSize+s.bulk.requestBytes() >= quota*4/5 })
 			if status.Leader != status.Header.MemberId {
 				return nil
 			}
@@ -170,7 +171,7 @@ func (s *sim) noteLeader(n *node, term uint64) {
 	}
 }
 
-// noteCluster takes what a leader has said whom a quorum has confirmed.
+// noteCluster takes the status and the membership from a leader that a quorum has confirmed.
 func (s *sim) noteCluster(status *pb.StatusResponse, members []*pb.Member) {
 	h := &s.health
 	alarm := strings.Contains(strings.Join(status.Errors, ""), "NOSPACE")

@@ -149,7 +149,8 @@ var errNotForLearners = rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)
 
 // is reports whether err has the text of one of etcd's errors, whichever way it has come.
 func is(err error, known ...error) bool {
-	return err != nil && slices.ContainsFunc(known, func(k error) bool { return strings.Contains(err.Error(), k.Error()) })
+	matches := func(k error) bool { return strings.Contains(err.Error(), k.Error()) }
+	return err != nil && slices.ContainsFunc(known, matches)
 }
 
 // unless returns err, unless it says that an earlier attempt has succeeded.

@@ -97,7 +97,8 @@ func (u *user) key() string { return "/users/" + u.name }
 
 func (u *user) permission() *authpb.Permission {
 	return &authpb.Permission{
-		PermType: authpb.Permission_READWRITE, Key: []byte("/users/"), RangeEnd: []byte(clientv3.GetPrefixRangeEnd("/users/")),
+		PermType: authpb.Permission_READWRITE,
+		Key:      []byte("/users/"), RangeEnd: []byte(clientv3.GetPrefixRangeEnd("/users/")),
 	}
 }
 
@@ -224,7 +225,8 @@ func (u *user) watch(ctx context.Context, c conn) {
 func (u *user) got(how string, value []byte) {
 	u.sim.locked(func() {
 		if string(value) == whileRevoked && !u.regranting {
-			u.sim.fail(revokedStays, "%s over %s gives %s a value that was written after its revocation", how, u.route.kind, u.name)
+			u.sim.fail(revokedStays, "%s over %s gives %s a value that was written after its revocation",
+				how, u.route.kind, u.name)
 		}
 	})
 }
@@ -242,7 +244,8 @@ func (u *user) tryEverywhere(ctx context.Context, calls func(context.Context, *n
 
 func (u *user) read(ctx context.Context, n *node) {
 	for _, serializable := range []bool{true, false} {
-		got, _ := pb.NewKVClient(u.route.to(n)).Range(ctx, &pb.RangeRequest{Key: []byte(u.key()), Serializable: serializable})
+		request := &pb.RangeRequest{Key: []byte(u.key()), Serializable: serializable}
+		got, _ := pb.NewKVClient(u.route.to(n)).Range(ctx, request)
 		for _, kv := range got.GetKvs() {
 			u.got("a get from "+n.Name, kv.Value)
 		}

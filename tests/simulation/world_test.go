@@ -71,9 +71,10 @@ func drawWorld(seed uint64) *world {
 	w := &world{
 		seed: seed, voters: pick(d, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5), learners: pick(d, 0, 0, 0, 1, 2),
 		lasts: scale(d, 40*time.Second, 100*time.Second), segmentBytes: scale[int64](d, 256<<10, 8<<20),
-		delay:  scale(d, 50*time.Microsecond, 20*time.Millisecond),
-		commit: pick(d, scale(d, time.Millisecond, 30*time.Millisecond), scale(d, 30*time.Millisecond, 100*time.Millisecond)),
-		auto:   d.chance(0.35), auth: d.chance(0.4), tls: d.chance(0.1), archive: d.chance(0.2), backups: d.chance(0.15),
+		delay: scale(d, 50*time.Microsecond, 20*time.Millisecond),
+		commit: pick(d,
+			scale(d, time.Millisecond, 30*time.Millisecond), scale(d, 30*time.Millisecond, 100*time.Millisecond)),
+		auto: d.chance(0.35), auth: d.chance(0.4), tls: d.chance(0.1), archive: d.chance(0.2), backups: d.chance(0.15),
 		repair: d.chance(0.3), replacesDead: d.chance(0.1), copies: d.chance(0.4), crashLoops: d.chance(0.4),
 		faultLoops: pick(d, 1, 1, 2, 3), troubleMax: pick[time.Duration](d, 3, 6, 15, 40) * time.Second,
 		gapMax: scale(d, 2*time.Second, 15*time.Second),

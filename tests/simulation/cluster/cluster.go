@@ -1,4 +1,4 @@
-// Package cluster runs the daemon, the gRPC proxy and their clients on simulated machines, in a testing/synctest bubble.
+// Package cluster runs the daemon, the gRPC proxy and their clients on simulated machines, in virtual time.
 //
 // Members start through server/embed with ordinary flags. Each gets a server/machine.Machine: a host of
 // tests/testkit/simtcp, a clock that can hold a stage up, and a WAL disk with latency that can lose unsynced writes.
