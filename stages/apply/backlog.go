@@ -3,6 +3,8 @@ package apply
 import (
 	"sync/atomic"
 	"time"
+
+	"sluice/tracing"
 )
 
 const (
@@ -14,6 +16,8 @@ const (
 	queuedBytesMax = 256 << 20
 	// burstGapMax is the most time between two compactions of a burst.
 	burstGapMax = int64(time.Second)
+	// burstShare is the part of the room under the quota that a burst may write. The file can grow by twice as much.
+	burstShare = 8
 )
 
 // backlog keeps a member that catches up from outrunning its compactions.
@@ -33,7 +37,7 @@ type backlog struct {
 // yet arrive all at once. It shows in compactions that follow each other closely, with many bytes between them.
 type burst struct {
 	compacted, at int64 // the revision of the last compaction, and when it was applied
-	bytes         int64 // since the first compaction of the burst
+	bytes         int64 // since the burst began, or since all compactions were last committed
 }
 
 // note takes the applied bytes and the compacted revision after them. If they have passed a further compaction of a
@@ -52,19 +56,16 @@ func (b *burst) note(now, compacted, bytes int64) int64 {
 
 // noteMissed accounts for applied batches, after their compactions were handed to the compactor. The database already
 // had the entries before first.
-func (s *Stage) noteMissed(batches []Message, first uint64) {
+func (s *Stage) noteMissed(batches []Message, first uint64, applied *tracing.Stamp) {
+	written := applied.Bytes + int64(applied.Count)*putOverhead
+	burstBytes := s.backlog.burst.note(applied.Out, s.store.CompactRevision(), written)
 	if !s.compacting && len(s.finished) == 0 {
 		return
 	}
-	var applied int64
 	for _, m := range batches {
 		b := m.(Batch)
 		for _, e := range b.Entries {
-			if e.GetIndex() < first {
-				continue
-			}
-			applied += int64(len(e.Data)) + putOverhead
-			if b.Missed {
+			if b.Missed && e.GetIndex() >= first {
 				s.backlog.bytes += int64(len(e.Data)) + putOverhead
 			}
 		}
@@ -73,8 +74,7 @@ func (s *Stage) noteMissed(batches []Message, first uint64) {
 	allowed, bursts := total/backlogShare, false
 	if quota := s.cfg.QuotaBytes; quota > 0 {
 		allowed = min(allowed, max(quota-total, 0)/4)
-		burstBytes := s.backlog.burst.note(s.cfg.Now(), s.store.CompactRevision(), applied)
-		bursts = burstBytes > max((quota-inUse)/4, backlogBytesMin) && s.cfg.LeaderTerm() == 0
+		bursts = burstBytes > max((quota-inUse)/burstShare, backlogBytesMin) && s.cfg.LeaderTerm() == 0
 	}
 	s.backlog.waiting.Store(bursts || s.backlog.bytes > max(allowed, backlogBytesMin))
 }
@@ -97,6 +97,6 @@ func (s *Stage) awaitsCompaction() bool {
 
 // clear lets apply go on, once every compaction is committed.
 func (b *backlog) clear() {
-	b.bytes, b.burst = 0, burst{}
+	b.bytes, b.burst.bytes = 0, 0
 	b.waiting.Store(false)
 }

@@ -65,7 +65,7 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 	s.cfg.Meter.Record(stamp)
 	s.logBytes += stamp.Bytes
 	s.nextCompaction()
-	s.noteMissed(batches, first)
+	s.noteMissed(batches, first, &stamp)
 	return s.afterBatch(ctx)
 }
 

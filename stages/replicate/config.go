@@ -96,11 +96,11 @@ func (s Settings) inflightBytes() uint64 {
 // memory limit that lowers ApplyingBytesMax lowers this too. So does a small quota, because apply can wait for a
 // compaction only between two batches.
 func (s Settings) applyingBytes() uint64 {
-	bytes := min(s.ApplyingBytesMax, applyingBytesMax)
+	bytes := max(min(s.ApplyingBytesMax, applyingBytesMax), messageBytesMax)
 	if s.QuotaBytes > 0 {
-		bytes = min(bytes, s.QuotaBytes/16)
+		bytes = min(bytes, max(s.QuotaBytes/32, missedBatchBytes))
 	}
-	return uint64(max(bytes, messageBytesMax))
+	return uint64(bytes)
 }
 
 // Metrics of the stage; missing ones are discarded.
