@@ -1,17 +1,17 @@
-// Package simulation is the project's main test. It runs whole clusters in virtual time, with every mechanism on, and
-// checks what their clients see.
+// Package simulation is the project's main test. It runs whole clusters in virtual time, with their mechanisms in ever
+// new combinations, and checks what their clients see.
 //
 //	go test ./tests/simulation                                      # a few fixed seeds
 //	go test ./tests/simulation -run 'Seeds$' -v -timeout 0 -for 1h  # new seeds, on all cores
 //	go test ./tests/simulation -run 'Seeds$' -seed 17 -times 10     # one seed again
-//	go test ./tests/simulation -run Known -v -timeout 0 -mutants    # that seeds find the faults that releases have had
+//	go test ./tests/simulation -run Known -v -timeout 0 -mutants    # checks that seeds find bugs that were fixed
 //
-// With -v, the report says how often each automatic mechanism has acted.
+// With -v, the report says how often each automatic mechanism has acted. A short run leaves many at zero.
 //
 // # A world
 //
-// The members are the daemon that ships, with its peer transport, both gRPC transports, JSON and TLS. Some clients
-// reach them through the gRPC proxy. Package cluster runs them on simulated machines and connections.
+// The members are the daemon that ships, with its peer transport, both values of --transport, JSON and TLS. Some
+// clients reach them through the gRPC proxy. Package cluster runs them on simulated machines and connections.
 //
 // A seed draws a world (world_test.go): the number of voters and learners, their settings, the latency of links and
 // disks, and a subset of the faults, of the operator's tasks and of the clients. Leaving most of them out of each world
@@ -23,8 +23,9 @@
 // # The promises
 //
 //   - Calls are linearizable and durable (registers_test.go, with tests/testkit/history).
-//   - A healthy quorum serves. None of its members fails all calls for six election timeouts, or for 15 s more while
-//     the leader is slow or partly connected. NOSPACE is not raised while most voters have room (referee_test.go).
+//   - A healthy quorum serves. Each of its members completes a call at least once in six election timeouts. It
+//     gets 15 s more while the leader is slow or partly connected. NOSPACE is not raised while most voters have room
+//     (referee_test.go).
 //   - A renewed lease lives. It never ends before its TTL, and is lost only if a fault has delayed or failed its
 //     renewal. An abandoned lease ends (leases_test.go).
 //   - A watcher is never silently stale. It gets every event, or its stream ends (watchers_test.go, users_test.go).
@@ -34,7 +35,7 @@
 //   - A member serves only the cluster's data, also after directories have gone back to copies (copies_test.go,
 //     observer_test.go).
 //   - Trouble ends. A member that has its data never exits by itself. Once the faults stop, it catches up with a
-//     bounded number of bytes, and the status is OK (nodes_test.go, recovery_test.go).
+//     bounded number of bytes, and sluice status finds nothing (nodes_test.go, recovery_test.go).
 //
 // # A failure
 //
@@ -48,13 +49,14 @@
 // # What it leaves out
 //
 // Computing takes no virtual time, and the database is a real file that never stalls or tears. A pause holds up a
-// member's sockets, its WAL and three stages, but not its other goroutines. A memory limit sizes the queues and caches,
-// but nothing measures the process. Clocks do not jump, and the kernel's socket state is missing. There is no etcd, no
-// older release, no S3, no websocket and no change of certificates. Tests with real processes cover those.
+// member's sockets, its WAL and its replicate, apply and expire stages, but not its other goroutines. A memory limit
+// sizes the queues and caches, but nothing measures the process. Clocks do not jump, and the kernel's socket state is
+// missing. There is no etcd, no older release, no S3, no websocket and no change of certificates. Tests with real
+// processes cover those.
 //
 // A killed process can still finish an upload to the archive, or a backup.
 //
-// A member that is cut off from a leader which the others still reach need not serve. Nor need any member under a slow
-// leader that the operator has chosen, or that follows a handover. Package scenarios has the situations that are
-// written by hand.
+// A member that is cut off from a leader which the others still reach need not serve. Service under a slow leader is
+// not checked if the operator has chosen that leader, or after an earlier handover. Package scenarios has the
+// situations that are written by hand.
 package simulation

@@ -52,7 +52,8 @@ func TestSeeds(t *testing.T) {
 		}
 		return true
 	})
-	t.Logf("%d seeds ran for %.2f virtual hours\n%s", ran, total.Virtual.Hours(), mechanismReport(total.Counts))
+	t.Logf("%d seeds ran for %.2f virtual hours. How often each mechanism and client has acted:\n%s",
+		ran, total.Virtual.Hours(), mechanismReport(total.Counts))
 	for _, name := range countedNames() {
 		if total.Counts[name] == 0 && *forFlag >= coveringRun {
 			t.Errorf("no world has had this: %s", name)
