@@ -46,6 +46,7 @@ type health struct {
 	chosen       *node // the last target of move-leader
 	voters       int
 	slowLeaderAt time.Time
+	alarmMayCome bool // a volume is full, or faults have since been able to delay the alarm for it
 	fullVolumes  int
 	crampedAt    time.Time // when a quorum last lacked room, or some volume was full
 	clearAt      time.Time // when NOSPACE was last seen not to be raised
@@ -235,7 +236,8 @@ func (s *sim) judgeAlarm() {
 			roomy++
 		}
 	}
-	if roomy <= h.voters/2 || h.fullVolumes > 0 {
+	h.alarmMayCome = h.fullVolumes > 0 || h.alarmMayCome && h.disturbances > 0
+	if roomy <= h.voters/2 || h.alarmMayCome {
 		h.crampedAt = time.Now()
 	}
 	// The surveys of the other members can come after the leader's.
