@@ -32,6 +32,13 @@ func (n *network) announce(ctx context.Context) error {
 	return n.lineage.Announce(ctx)
 }
 
+func (n *network) explainContradiction(ctx context.Context) error {
+	if n.lineage == nil {
+		return nil
+	}
+	return n.lineage.ExplainContradiction(ctx)
+}
+
 // Superseded returns lineage.ErrSuperseded while this member refuses writes, because its cluster is a second one.
 func (m *Member) Superseded() error {
 	if m.net.lineage == nil {

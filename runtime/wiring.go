@@ -125,7 +125,7 @@ func stageLoops() []loop {
 		}},
 		{name: "persist-purge", run: func(m *Member) runFunc { return m.persist.Purge }},
 		{name: "replicate", run: func(m *Member) runFunc {
-			return m.directory.IfRolledBack(m.replicate.Run, func() uint64 {
+			return m.directory.IfRolledBack(m.replicate.Run, m.net.explainContradiction, func() uint64 {
 				return max(m.replicate.Standing().Term, m.boot.HardState.Term)
 			})
 		}, sends: []Edge{

@@ -12,7 +12,8 @@
 //
 //   - Its own ID has served from another directory, and it has not served yet. It has lost its data.
 //   - Its own ID has served from another directory, and that cluster still has a quorum. It is the second cluster.
-//   - So many voters serve another cluster that the rest are no quorum. It is a survivor, and changes nothing.
+//   - So many voters serve another cluster that the rest are no quorum, or its log contradicts its leader's while it
+//     refuses a voter. It is a survivor, and changes nothing.
 //
 // A member of the second cluster refuses writes once it has met a survivor that it lists, until that is removed or
 // returns with the second cluster's data. It knows its side because the survivor remembers it with another directory,

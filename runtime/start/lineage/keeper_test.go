@@ -1,15 +1,19 @@
 package lineage
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/start/retired"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/buckets"
 )
@@ -88,25 +92,58 @@ func TestOnlyAListedSurvivorOfTheFirstClusterStopsWrites(t *testing.T) {
 		"one that has never served": {records{2: 20}, claim{Member: 3, Served: records{1: 11}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			db := buckets.New()
-			set, err := members.Load(db, db, 1, 1)
-			for id := uint64(1); id <= 3 && err == nil; id++ {
-				err = set.Apply(members.Add(members.Member{ID: id, PeerURLs: []string{fmt.Sprintf("http://m%d.test:1", id)}}))
-			}
-			place := Place{SnapDir: t.TempDir(), MemberID: 1, ClusterID: 2}
-			stored := place.file(10)
-			stored.Served = c.own
-			stored.Served[1] = 10
-			if err := errors.Join(err, place.write(stored)); err != nil {
-				t.Fatal(err)
-			}
-			k, err := Open(worker.Env{ID: 1, Log: zap.NewNop()}, Config{
-				Place: place, Members: set.Table, Revision: func() int64 { return 1 }, HasLeader: func() bool { return true },
-			})
+			k := openAmongThree(t, c.own)
 			c.peer.Directory = 31
-			if err != nil || k.Admit(c.peer.Member, c.peer.encode()) || (k.Superseded() != nil) != c.stops {
-				t.Errorf("got %v and %v, want a refusal of the peer, and of writes: %t", err, k.Superseded(), c.stops)
+			if k.Admit(c.peer.Member, c.peer.encode()) || (k.Superseded() != nil) != c.stops {
+				t.Errorf("got %v, want a refusal of the peer, and of writes: %t", k.Superseded(), c.stops)
 			}
 		})
 	}
+}
+
+// Member 2 never ran in the first cluster, so nothing refuses it. Its log can contradict the survivor's before member 3,
+// which has lost its data, has connected.
+func TestASurvivorKeepsItsDirectoryAfterAContradictionWithASecondCluster(t *testing.T) {
+	for name, c := range map[string]struct {
+		directory directoryID // of member 3
+		survives  bool
+	}{"it has bootstrapped again": {31, true}, "it has its directory": {30, false}} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				k := openAmongThree(t, map[uint64]directoryID{3: 30})
+				time.AfterFunc(300*time.Millisecond, func() { k.Admit(3, claim{Member: 3, Directory: c.directory}.encode()) })
+				directory := retired.Directory{SnapDir: k.cfg.SnapDir, MemberID: 1, ClusterID: 2}
+				contradicted := func(context.Context) error { return replicate.ErrContradicted }
+				err := directory.IfRolledBack(contradicted, k.ExplainContradiction, nil)(t.Context())
+				named := strings.Contains(err.Error(), "two clusters have the same ID")
+				if mark := directory.Reason(); named != c.survives || (mark == nil) != c.survives {
+					t.Errorf("the member ends with %q, and has the mark %v", err, mark)
+				}
+			})
+		})
+	}
+}
+
+// openAmongThree opens the records of member 1, which has served and follows a leader.
+func openAmongThree(t *testing.T, others map[uint64]directoryID) *Keeper {
+	t.Helper()
+	db := buckets.New()
+	set, err := members.Load(db, db, 1, 1)
+	for id := uint64(1); id <= 3 && err == nil; id++ {
+		err = set.Apply(members.Add(members.Member{ID: id, PeerURLs: []string{fmt.Sprintf("http://m%d.test:1", id)}}))
+	}
+	place := Place{SnapDir: t.TempDir(), MemberID: 1, ClusterID: 2}
+	stored := place.file(10)
+	stored.Served = others
+	stored.Served[1] = 10
+	if err := errors.Join(err, place.write(stored)); err != nil {
+		t.Fatal(err)
+	}
+	k, err := Open(worker.Env{ID: 1, Log: zap.NewNop(), Election: time.Second}, Config{
+		Place: place, Members: set.Table, Revision: func() int64 { return 1 }, HasLeader: func() bool { return true },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return k
 }

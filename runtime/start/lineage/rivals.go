@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/runtime/start/retired"
 	"sluice/stages/apply/members"
@@ -38,6 +40,10 @@ type rival struct {
 func (r rival) over(id uint64, table *members.Table) bool {
 	_, listed := table.Get(id)
 	return table.Removed(id) || !listed && time.Since(r.met) > strangerReported
+}
+
+func (r rival) describe(id uint64, table *members.Table) string {
+	return fmt.Sprintf("%s at revision %d", name(id, table), r.Revision)
 }
 
 // Superseded returns ErrSuperseded while a member of this cluster is known to have the data of an earlier one. A peer
@@ -75,16 +81,40 @@ func (k *Keeper) judge(peer claim, table *members.Table) error {
 	voters := table.Voters()
 	for _, m := range voters {
 		if r := k.rivals[m.ID]; r.Served && !r.met.IsZero() {
-			others = append(others, fmt.Sprintf("%s at revision %d", name(m.ID, table), r.Revision))
+			others = append(others, r.describe(m.ID, table))
 		}
 	}
 	// A joining member passes through old memberships while it follows its leader.
 	if len(others) == 0 || len(voters)-len(others) > len(voters)/2 || k.cfg.HasLeader() {
 		return nil
 	}
+	return k.survivorError(others)
+}
+
+func (k *Keeper) survivorError(others []string) error {
 	return fmt.Errorf("two clusters have the same ID, as when members lose their data and bootstrap again. %s holds one "+
 		"of them, at revision %d. It is unchanged, and may be the last copy. The other cluster is on %s. See %s%s",
 		k.cfg.DataDir, k.cfg.Revision(), text.List(others), condition.Runbooks, runbook)
+}
+
+// ExplainContradiction is called when this member's log contradicts that of a leader with a quorum. It returns an error
+// if that is because a voter has bootstrapped again, so that this directory must be kept. The leader may be a member
+// that the first cluster has never met, so ExplainContradiction waits an election timeout for the others to connect.
+func (k *Keeper) ExplainContradiction(ctx context.Context) error {
+	sleep.For(ctx, k.env.Election)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	table := k.refresh()
+	var others []string
+	for _, m := range table.Voters() {
+		if r := k.rivals[m.ID]; !r.met.IsZero() {
+			others = append(others, r.describe(m.ID, table))
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return k.survivorError(others)
 }
 
 func (k *Keeper) findings() (list []condition.Condition) {

@@ -23,7 +23,7 @@ var (
 	ErrSecondCluster = errors.New("this data directory holds a second cluster: the member was started without its data " +
 		"and bootstrapped again, while its first cluster still runs under the same ID")
 	ErrContradicted = errors.New("this data directory's log contradicts the cluster's, as when the members have gone " +
-		"back to copies of different moments")
+		"back to copies of different moments. It may have the last copy of writes that the cluster lacks")
 	ErrUnreadable = errors.New("this data directory may be out of date, because it has a retired mark that cannot be read")
 )
 
@@ -103,14 +103,18 @@ func (d Directory) explain(reason error) error {
 type loop = func(context.Context) error
 
 // IfRolledBack wraps the replicate stage. It retires the directory if the log contradicts the leader's, or ends before
-// what the leader knows it to have, which raft says only in text. current returns the member's term.
+// what the leader knows it to have, which raft says only in text. current returns the member's term. If survives returns
+// an error, the contradiction is with a second cluster, and the directory stays as it is.
 //
 // It spares a member that has never applied a leader's entry. When a cluster is restored or reset under its old IDs, one
 // member at a time, the old leader stops the first ones in the same way.
-func (d Directory) IfRolledBack(stage loop, current func() uint64) loop {
+func (d Directory) IfRolledBack(stage, survives loop, current func() uint64) loop {
 	return func(ctx context.Context) error {
 		err := stage(ctx)
 		if errors.Is(err, replicate.ErrContradicted) {
+			if err := survives(ctx); err != nil {
+				return err
+			}
 			return d.retire(ErrContradicted, err, 0)
 		}
 		truncated := err != nil && strings.Contains(err.Error(), "Was the raft log corrupted, truncated, or lost?")
