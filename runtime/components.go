@@ -73,7 +73,12 @@ func (m *Member) buildRaftWorkers() {
 		Fenced: m.fence.Fenced, Board: m.workers.Board, Lifetime: func() context.Context { return m.loops.ctx },
 		Space:    func() *announce.Space { return m.space.LastStatus() }, // these two are built later
 		Stall:    func() time.Duration { return m.disk.Stall() },
-		Handover: m.cfg.SlowLeaderHandover, Usage: leadership.ProcessUsage(m.net.traffic),
+		Handover: m.cfg.SlowLeaderHandover,
+		Usage: func() leadership.Usage {
+			usage := m.cfg.CPU()
+			usage.SentBytes, usage.LogBytes = m.net.traffic()
+			return usage
+		},
 		SteppedDown: func(reason string) { m.cfg.Metrics.Own.StepDowns.WithLabelValues(reason).Inc() },
 		Pinged:      m.cfg.Metrics.Own.HandoverPings.Inc,
 		ClearLink:   m.net.clearLink,

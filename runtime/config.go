@@ -13,6 +13,7 @@ import (
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/join"
 	"sluice/runtime/workers"
+	"sluice/runtime/workers/leadership"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -133,6 +134,8 @@ type Config struct {
 	Disk       wal.FS // of the log and the snapshot files; nil is the real one
 	// Clock is the monotonic time of replicate, apply and expire; nil is tracing.Clock.
 	Clock func() int64
+	// CPU reads the CPU times that a handover compares; nil is leadership.ProcessCPU.
+	CPU func() leadership.Usage
 
 	Conditions *condition.Set // takes what an operator must hear about; nil discards
 
@@ -214,6 +217,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Clock == nil {
 		c.Clock = tracing.Clock
+	}
+	if c.CPU == nil {
+		c.CPU = leadership.ProcessCPU()
 	}
 	if c.Metrics == nil {
 		c.Metrics = metrics.New(false)

@@ -1,4 +1,4 @@
-// Package machine gives a member its network, its clock and the disk of its WAL. Programs leave these to the operating
+// Package machine gives a member its network, its clocks and the disk of its WAL. Programs leave these to the operating
 // system, and tests/simulation supplies its own.
 //
 // A Machine travels in the context of the member's start, so that it is no part of the API of package embed.
@@ -8,6 +8,7 @@ import (
 	"context"
 
 	"sluice/internal/sockets"
+	"sluice/runtime/workers/leadership"
 	"sluice/stages/persist/wal"
 )
 
@@ -16,6 +17,8 @@ type Machine struct {
 	Network sockets.Network
 	// Clock returns the monotonic time of the replicate, apply and expire stages, as tracing.Clock does.
 	Clock func() int64
+	// CPU returns the CPU times by which a leader judges whether another member has room for its load.
+	CPU func() leadership.Usage
 	// Disk holds the WAL and the snapshot files, under their real paths.
 	Disk wal.FS
 	// SegmentBytes is the size of a WAL segment.

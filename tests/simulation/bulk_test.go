@@ -17,7 +17,8 @@ const bulkPrefix = "/bulk/"
 type bulkLoad struct {
 	dataBytes, valueBytes, bytesPerSecond int64
 	quotaBytes                            int64 // 0 is the default
-	leavesHistory                         bool  // to --auto-compaction-mode=quota
+	leavesHistory                         bool  // it never compacts
+	autoCompacted                         bool  // --auto-compaction-mode=quota does that; otherwise the file fills
 }
 
 const recordOverhead = 100 // about what a key costs beside its value
@@ -31,9 +32,14 @@ func drawBulkLoad(d dice) bulkLoad {
 		// The file holds the data, the history since the last compaction but one, and partly filled pages.
 		// The rest is a few seconds of writes.
 		b.quotaBytes = 2*b.dataBytes + 10*b.requestBytes() + scale[int64](d, 2500<<10, 4<<20)
-		b.leavesHistory = d.chance(0.15)
+		habit := d.Float64()
+		b.leavesHistory, b.autoCompacted = habit < 0.15 || habit > 0.92, habit < 0.15
 	}
 	return b
+}
+
+func (b bulkLoad) withoutQuota() bulkLoad {
+	return bulkLoad{dataBytes: b.dataBytes, valueBytes: b.valueBytes, bytesPerSecond: b.bytesPerSecond}
 }
 
 func (b bulkLoad) String() string {

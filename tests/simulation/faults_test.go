@@ -49,6 +49,10 @@ func faults() []fault {
 	}
 }
 
+func faultsNamed(names ...string) []fault {
+	return slices.DeleteFunc(faults(), func(f fault) bool { return !slices.Contains(names, f.name) })
+}
+
 func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 
 // join returns a function that calls all of these.
@@ -201,18 +205,40 @@ func describe(f simtcp.Fault) string {
 	return fmt.Sprintf("limit of %d KiB/s", f.BytesPerSecond>>10)
 }
 
-// reset breaks all connections of a member once.
-func reset(s *sim, _ dice, n *node) (string, func()) {
+// reset breaks all connections of a member once, or those to its peers again and again on a narrow link.
+func reset(s *sim, d dice, n *node) (string, func()) {
+	if d.chance(0.4) {
+		return resetRepeatedly(s, d, n)
+	}
 	join(s.trouble(n), s.disturb())()
 	var hosts []*cluster.Host
 	s.locked(func() { hosts = slices.Clone(s.clientHosts) })
 	for _, h := range hosts {
 		s.cluster.Net.Reset(n.Addr, h.Addr)
 	}
+	s.resetPeers(n)
+	return "the connections of " + n.Name + " are reset", func() {}
+}
+
+func (s *sim) resetPeers(n *node) {
 	for _, other := range s.all() {
 		s.cluster.Net.Reset(n.Addr, other.Addr)
 	}
-	return "the connections of " + n.Name + " are reset", func() {}
+}
+
+func resetRepeatedly(s *sim, d dice, n *node) (string, func()) {
+	f := simtcp.Fault{BytesPerSecond: scale(d, 100<<10, 1<<20)}
+	every := round(scale(d, 300*time.Millisecond, 3*time.Second))
+	others := slices.DeleteFunc(s.all(), func(x *node) bool { return x == n })
+	direction, heal := s.impair(d, f, n.Addr, others)
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		for sleep(ctx, every) {
+			s.resetPeers(n)
+		}
+	}()
+	return fmt.Sprintf("%s has a %s %s its peers, and a reset every %v", n, describe(f), direction, every),
+		join(cancel, heal, s.slow(n))
 }
 
 // impairClient impairs the links between a client or the proxy, and one or all members.

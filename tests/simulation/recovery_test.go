@@ -183,6 +183,8 @@ func (s *sim) checkHashes() {
 			case first == nil:
 				first = hash
 			case hash.CompactRevision != first.CompactRevision:
+				// As in etcd, the hash at the revision of a compaction may date from before it. A write moves past that.
+				_, _ = s.office.to(n).put(ctx, "k", "")
 				return fmt.Errorf("%s is compacted at %d, and others at %d", n, hash.CompactRevision, first.CompactRevision)
 			case hash.Hash != first.Hash:
 				s.fail(membersAgree, "the hash of %s differs at revision %d", n, first.HashRevision)

@@ -2,12 +2,15 @@ package simulation
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"sluice/runtime/workers/system"
 )
 
 // The referee checks that a healthy quorum serves. It knows which members have a fault, and a probe tells it when each
@@ -46,9 +49,10 @@ type health struct {
 	chosen       *node // the last target of move-leader
 	voters       int
 	slowLeaderAt time.Time
-	alarmMayCome bool // a volume is full, or faults have since been able to delay the alarm for it
 	fullVolumes  int
-	crampedAt    time.Time // when a quorum last lacked room, or some volume was full
+	volumeAlarm  bool      // NOSPACE is raised for full volumes, and not for the quota
+	volumeFullAt time.Time // when a volume was last full, or the end of the faults that have followed without a break
+	crampedAt    time.Time // when a quorum last lacked room under the quota
 	clearAt      time.Time // when NOSPACE was last seen not to be raised
 	alarmSince   time.Time // when NOSPACE was first seen; zero while it is not raised
 
@@ -175,7 +179,9 @@ func (s *sim) noteLeader(n *node, term uint64) {
 // noteCluster takes the status and the membership from a leader that a quorum has confirmed.
 func (s *sim) noteCluster(status *pb.StatusResponse, members []*pb.Member) {
 	h := &s.health
-	alarm := strings.Contains(strings.Join(status.Errors, ""), "NOSPACE")
+	alarms := strings.Join(status.Errors, "")
+	alarm := strings.Contains(alarms, "NOSPACE")
+	h.volumeAlarm = strings.Contains(alarms, fmt.Sprintf("memberID:%d ", system.VolumeAlarmID))
 	if alarm != h.alarm() {
 		h.alarmSince = time.Time{}
 		if alarm {
@@ -228,20 +234,27 @@ func (s *sim) judgeService() {
 	}
 }
 
-// judgeAlarm fails the run if NOSPACE stops all writes, although the data fits the quota on most voters.
+// judgeAlarm fails the run if NOSPACE stops all writes without a cause: for the quota, although the data fits on most
+// voters, or for full volumes, although none is full. Faults can delay the proposal of an alarm that was due.
 func (s *sim) judgeAlarm() {
-	h, roomy := &s.health, 0
+	h, now, roomy := &s.health, time.Now(), 0
 	for _, n := range s.nodes {
 		if n.voter && !n.full && n.process != nil {
 			roomy++
 		}
 	}
-	h.alarmMayCome = h.fullVolumes > 0 || h.alarmMayCome && h.disturbances > 0
-	if roomy <= h.voters/2 || h.alarmMayCome {
-		h.crampedAt = time.Now()
+	if roomy <= h.voters/2 {
+		h.crampedAt = now
+	}
+	if h.fullVolumes > 0 || h.volumeFullAt.After(now.Add(-outageMax/2)) && s.disturbedSince(now.Add(-outageMax/2)) {
+		h.volumeFullAt = now
+	}
+	causeAt := h.crampedAt
+	if h.volumeAlarm {
+		causeAt = h.volumeFullAt
 	}
 	// The surveys of the other members can come after the leader's.
-	if h.alarm() && h.clearAt.Sub(h.crampedAt) > outageMax/2 && time.Since(h.alarmSince) > 2*surveyInterval {
+	if h.alarm() && h.clearAt.Sub(causeAt) > outageMax/2 && now.Sub(h.alarmSince) > 2*surveyInterval {
 		s.fail(quorumServes, "NOSPACE stops all writes, although %d of %d voters have room", roomy, h.voters)
 	}
 }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"math"
@@ -81,17 +82,29 @@ func drawWorld(seed uint64) *world {
 	}
 	w.tls = w.tls || w.auth && (w.repair || w.auto) // only verified peers may then join or get a database
 	w.jwt, w.traced, w.audited = w.auth && d.chance(0.3), d.chance(0.15), d.chance(0.1)
-	if w.replacesDead { // that takes a standby and a long silence
-		w.learners, w.troubleMax = max(w.learners, 1), 40*time.Second
-	}
 	w.faults = subset(d, faults(), pick(d, 0, 0, 0, 1, 2, 3, 4, 6, 100))
 	w.tasks = subset(d, w.possibleTasks(), pick(d, 0, 1, 2, 3, 100))
 	if len(w.faults) == 0 { // but for routine work, the world is quiet
 		w.tasks = subset(d, w.possibleTasks(), 2+d.IntN(4))
 	}
+	if w.replacesDead { // that takes a standby, and a long silence of one of an odd number of voters
+		w.voters, w.learners, w.troubleMax = max(w.voters|1, 3), max(w.learners, 1), 40*time.Second
+		w.faults = append(w.faults, faultsNamed("kill")...)
+	}
 	w.drawClients(newDice(seed, "clients"))
 	w.drawSettings(newDice(seed, "settings"))
+	if d := newDice(seed, "links"); d.chance(0.08) {
+		w.narrowLinks(d)
+	}
 	return w
+}
+
+// narrowLinks makes the load exceed what the links carry. Independent draws seldom do: it takes a heavy load, a long
+// fault of the right link, and no other trouble meanwhile.
+func (w *world) narrowLinks(d dice) {
+	w.voters, w.bulk = max(w.voters, 3), cmp.Or(w.bulk, drawBulkLoad(d).withoutQuota())
+	w.faults, w.faultLoops, w.troubleMax = faultsNamed("throttle", "reset"), 1, 15*time.Second
+	w.flags = append(w.flags, "--snapshot-count=20", "--snapshot-catchup-entries=5")
 }
 
 func (w *world) drawClients(d dice) {
@@ -127,7 +140,7 @@ func (w *world) drawSettings(d dice) {
 	sometimes(0.2, "--health-needs-leader")
 	sometimes(0.4, "--scrub-interval=%v", pick(d, 5*time.Second, 30*time.Second))
 	sometimes(0.1, "--corrupt-check-time=20s --feature-gates=InitialCorruptCheck=true,CompactHashCheck=true")
-	if w.bulk.leavesHistory {
+	if w.bulk.autoCompacted {
 		w.flags = append(w.flags, "--auto-compaction-mode=quota", "--auto-defrag")
 	} else {
 		sometimes(0.3, "--auto-compaction-mode=%s", pick(d, "periodic --auto-compaction-retention=10s", "quota"))

@@ -24,15 +24,14 @@ type Usage struct {
 	LogBytes float64
 }
 
-// ProcessUsage returns a Config.Usage for this process.
-func ProcessUsage(traffic func() (sentBytes, logBytes float64)) func() Usage {
+// ProcessCPU returns a function that reads the CPU times of this process and its machine. It leaves the traffic at 0.
+func ProcessCPU() func() Usage {
 	meter := tracing.NewCPUMeter()
 	return func() Usage {
 		cpu := meter.Read()
 		cores := float64(min(cpu.Procs, goruntime.NumCPU()))
 		cores = min(cores, cmp.Or(meter.Limit(), cores))
 		u := Usage{CPU: cpu.Used, Throttled: cpu.Throttled, Cores: cores}
-		u.SentBytes, u.LogBytes = traffic()
 		if proc, err := procfs.NewDefaultFS(); err == nil {
 			stat, _ := proc.Stat() // without it, no core counts as idle
 			u.Idle = time.Duration((stat.CPUTotal.Idle + stat.CPUTotal.Iowait) * float64(time.Second))

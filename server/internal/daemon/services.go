@@ -74,7 +74,8 @@ func (d *Daemon) memberConfig() runtime.Config {
 	})
 	cfg.Settings, cfg.RepairTransport = d.settings, d.newRepairTransport()
 	cfg.Conditions, cfg.Auto, cfg.Audit = &d.conditions, d.autoOptions(), d.audit.Automatic
-	cfg.Clock, cfg.Disk, cfg.SegmentBytes = d.machine.Clock, d.machine.Disk, d.machine.SegmentBytes
+	cfg.Clock, cfg.CPU = d.machine.Clock, d.machine.CPU
+	cfg.Disk, cfg.SegmentBytes = d.machine.Disk, d.machine.SegmentBytes
 	sizeMember(&cfg, &d.memory)
 	if d.cfg.EnableTracing && d.cfg.Trace.RingBytes == 0 {
 		cfg.TrailBytes = min(cfg.TrailBytes, int(d.memory.Bytes(memory.Tracing)/trailsMax))

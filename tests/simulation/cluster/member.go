@@ -10,10 +10,12 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/runtime/workers/leadership"
 	"sluice/server/embed"
 	"sluice/server/machine"
 	"sluice/tests/testkit/simtcp"
@@ -57,7 +59,7 @@ func (m *Member) Start(flags ...string) *Process {
 		started: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),
 	}
 	ctx = machine.NewContext(ctx, machine.Machine{
-		Network: network{p.net, m.Addr}, Clock: p.clock.now, Disk: p.files, SegmentBytes: c.SegmentBytes,
+		Network: network{p.net, m.Addr}, Clock: p.clock.now, CPU: idleCPU, Disk: p.files, SegmentBytes: c.SegmentBytes,
 	})
 	alive := zap.LevelEnablerFunc(func(l zapcore.Level) bool { return !p.killed.Load() && c.Logger.Core().Enabled(l) })
 	cfg := embed.Config{
@@ -201,4 +203,9 @@ func (l adminListener) Addr() net.Addr { return &net.UnixAddr{Net: "unix", Name:
 func (l adminListener) Close() error {
 	_ = os.Remove(l.path) // the listener may be closed twice
 	return l.Listener.Close()
+}
+
+// idleCPU is the reading of a machine with one core, whose work takes no virtual time.
+func idleCPU() leadership.Usage {
+	return leadership.Usage{Cores: 1, Idle: time.Duration(time.Now().UnixNano())}
 }
