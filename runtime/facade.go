@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 
@@ -49,6 +50,19 @@ func (m *Member) Applied(ctx context.Context, index uint64) error {
 		return err
 	}
 	return nil
+}
+
+// AwaitAnnounced waits until this member has applied the writes that a follower may have acknowledged before the leader
+// committed them. It needs no message on the leader, or under one that makes no announcements.
+func (m *Member) AwaitAnnounced(ctx context.Context) error {
+	for {
+		if index, known := m.replicate.Announced(); known {
+			return m.Applied(ctx, index)
+		}
+		if err := m.Barrier(ctx, nil); !errors.Is(err, propose.ErrLeaderChanged) {
+			return err
+		}
+	}
 }
 
 // Propose sends r through consensus and waits for its result. A fenced member proposes no compaction: its revision

@@ -161,7 +161,9 @@ func (l *lookup) prepareHeartbeats(s *subject, leader uint64) {
 		return
 	}
 	s.missing = l.others(leader)
-	if s.round.Heartbeat != 0 { // otherwise it did not lead then, or votes alone
+	if s.round.direct() {
+		s.missing = nil
+	} else if s.round.Heartbeat != 0 { // otherwise it did not lead then, or votes alone
 		s.peers, s.missing = s.missing, nil
 		s.question = question{Term: s.round.Term, Heartbeat: s.round.Heartbeat, Sampled: !r.outlier}
 		s.wantSpans(func(c Context) Context { return c.child(l.local.ID, spanRound, 0).child(leader, partQuorum, 0) })

@@ -19,13 +19,16 @@ const (
 )
 
 // completedQuorum estimates from a member's own timestamps whether it completed the quorum, or is holding it up.
-func (s *Story) completedQuorum() (completed, askLeader bool) {
+// served says that it has the client.
+func (s *Story) completedQuorum(served bool) (completed, askLeader bool) {
 	wait, total := s.Commit.Out-s.Persist.Out, s.Commit.Out-s.handedOver()
 	switch {
 	case s.Append.Out == 0 || s.Persist.Out == 0 || s.Commit.Out == 0 || wait < 0:
 		return false, false
 	case s.Commit.Sync > 0 && !s.Leads(): // the quorum does not wait for a follower's second sync
 		return false, true
+	case s.announced(): // that commit matters only to this member's own client
+		return served && 2*wait <= total, !served
 	case 16*wait <= total:
 		return true, false
 	case wait < quorumWaitMin:
@@ -41,7 +44,7 @@ func (b *spanBuilder) completedQuorum(p *pendingPart, own *Story) bool {
 	if p.quorum != nil && p.quorum.completers != nil {
 		return slices.Contains(p.quorum.completers, b.local.ID)
 	}
-	completed, _ := own.completedQuorum()
+	completed, _ := own.completedQuorum(p.request != nil)
 	return completed
 }
 
@@ -67,7 +70,7 @@ func (w *worker) needsLeader(p *pendingPart) bool {
 	if p.index == 0 || p.quorum != nil || w.closing || w.crowded() {
 		return false
 	}
-	_, ask := w.builder.storyOf(p.term, p.index).completedQuorum()
+	_, ask := w.builder.storyOf(p.term, p.index).completedQuorum(p.request != nil)
 	return ask
 }
 

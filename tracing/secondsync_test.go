@@ -22,7 +22,7 @@ func TestSecondSyncIsOnTheCriticalPathOnlyIfItHeldUpTheLeader(t *testing.T) {
 			Commit: Stamp{Last: 1, Out: 102 * ms, Sync: c.second},
 		}
 		s.placeSecondSync()
-		if completed, _ := s.completedQuorum(); completed != c.completed || s.Commit.Out != c.committed {
+		if completed, _ := s.completedQuorum(false); completed != c.completed || s.Commit.Out != c.committed {
 			t.Errorf("%s: completed the quorum: %v, committed at %d", name, completed, s.Commit.Out)
 		}
 	}

@@ -58,7 +58,10 @@ func (b *spanBuilder) peerWrite(p *pendingPart) {
 // peerRead builds this member's part of a linearizable read or a forwarded lease request.
 func (b *spanBuilder) peerRead(c Context, story *Story) {
 	b.begin(c)
-	if story.Round.Out != 0 {
+	if st := story.Round; st.direct() {
+		b.add(c.Span, spanLeader, 0, st.In, st.Out)
+		b.text("member", b.t.cfg.Name)
+	} else if st.Out != 0 {
 		b.quorum(c.Span, story.Round)
 	}
 	b.heartbeat(c.Span, story.Heartbeat)

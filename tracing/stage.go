@@ -37,6 +37,9 @@ type Stamp struct {
 	Heartbeat   uint64        // of a leader's read round: the number, in Term, of the heartbeat that asked the others about it
 }
 
+// direct reports whether a leader has responded to a follower's read round without asking another member.
+func (st Stamp) direct() bool { return st.Peer != 0 && st.Heartbeat == 0 }
+
 var base = time.Now()
 
 // Clock returns monotonic nanoseconds since the process started: the time of every Stamp.

@@ -62,6 +62,9 @@ func (s *Story) Told() bool {
 // Leads says whether the entry entered the log of its term on this member.
 func (s *Story) Leads() bool { return s.Append.Out != 0 && s.Append.Peer == 0 }
 
+// announced says that this follower has committed the entry by itself, once the leader had announced its own sync.
+func (s *Story) announced() bool { return s.Commit.Peer != 0 }
+
 // handedOver returns the time by which replicate had passed the entry on. replicate stamps its turn only after that, so
 // if it is preempted, the fsync can end before Append.Out. So can apply, if the commit came in the same turn.
 func (s *Story) handedOver() int64 {

@@ -150,7 +150,7 @@ type Trails struct {
 	Ack    *Trail
 	Apply  *Trail // apply: committed entries applied. In: taken, Out: results and events handed on
 	Flush  *Trail // backend: Last is the index that a commit of the database made durable. First is 1: it covers all before. Sync: pages written and waited for, Write: all before that
-	Round  *Trail // replicate: First and Last are the number of a read round. In: asked of raft here, Out: its index confirmed. Peer: who asked, 0 this member
+	Round  *Trail // replicate: First and Last are the number of a read round. In: asked of raft here, Out: its index confirmed. Peer: who asked, 0 this member. Sync: how long the index waited for its commit
 	Watch  *Trail // watch: First to Last are revisions. In: events taken, Out: handed to the streams
 	Sent   *Trail // watch streams: First to Last are revisions. In: queued for the stream, Out: given to the transport
 	Expire *Trail // expire: First and Last are a lease id. In: it ran out, Out: the revocation left

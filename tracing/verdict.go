@@ -166,6 +166,10 @@ func (e *evidence) quorum() culprit {
 		return culprit{partQuorum, e.own.Append.Peer}
 	case leader == &e.own:
 		return e.late(leader)
+	case e.own.announced() && 2*(leader.Persist.Out-leader.Append.Out) >= e.own.Commit.Out-e.own.Append.Out:
+		return culprit{leader.slowest(), leader.Member}
+	case e.own.announced():
+		return culprit{blameNetwork, leader.Member}
 	case leader.Commit.Out == 0:
 		return culprit{partQuorum, leader.Member}
 	case 2*(leader.Commit.Out-leader.Append.Out) < e.own.Commit.Out-e.own.Append.Out:
@@ -261,6 +265,9 @@ func longest(pieces []piece, none string) string {
 // barrier says why it took long to learn that the leader leads.
 func (e *evidence) barrier(p piece) culprit {
 	whole, round := p.to-p.from, e.own.Round
+	if 2*int64(round.Sync) >= whole { // its index was not committed yet
+		return e.catchup(p)
+	}
 	if round.Out != 0 && 3*(round.Out-round.In) < whole { // a read also waits for the round before its own
 		return culprit{partBarrier, e.self} // it waited here to take part in a round
 	}
@@ -274,6 +281,8 @@ func (e *evidence) barrier(p piece) culprit {
 	switch {
 	case leader == nil || leader.Round.Out == 0:
 		return culprit{partBarrier, e.leader}
+	case 2*int64(leader.Round.Sync) >= whole:
+		return culprit{partQuorum, e.leader}
 	case 2*(leader.Round.Out-leader.Round.In) >= whole:
 		return e.heartbeats(p)
 	}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -107,6 +108,12 @@ func (s *leaseServer) LeaseTimeToLive(
 		return nil, err
 	}
 	out := &pb.LeaseTimeToLiveResponse{ID: r.ID, TTL: -1}
+	keysCurrent := func() error { return nil }
+	if r.Keys {
+		var cancel context.CancelFunc
+		keysCurrent, cancel = s.catchUpWithKeys(ctx)
+		defer cancel()
+	}
 	var granted, remaining int64
 	err = s.askLeader(ctx, func() error {
 		granted, remaining, err = s.m.TimeToLive(ctx, r.ID)
@@ -119,6 +126,9 @@ func (s *leaseServer) LeaseTimeToLive(
 	default:
 		out.TTL, out.GrantedTTL = remaining, granted
 		if r.Keys {
+			if err := keysCurrent(); err != nil {
+				return nil, err
+			}
 			err := s.leaseKeys(who, r.ID, (*auth.Table).CheckRangeEach, func(key string) {
 				out.Keys = append(out.Keys, []byte(key))
 			})
@@ -135,6 +145,20 @@ func (s *leaseServer) LeaseTimeToLive(
 	}
 	out.Header = s.messageHeader(s.revision())
 	return out, nil
+}
+
+// catchUpWithKeys starts to wait for the puts that may have attached keys to a lease, so that it shares a round trip
+// with the question to the leader. Call wait after the leader's response, which follows its commit index.
+func (s *Server) catchUpWithKeys(ctx context.Context) (wait func() error, cancel context.CancelFunc) {
+	limit, cancel := context.WithTimeoutCause(ctx, s.cfg.RequestTimeout, propose.ErrTimeout)
+	done := make(chan error, 1)
+	go func() { done <- s.m.AwaitAnnounced(limit) }()
+	return func() error {
+		if err := <-done; err != nil {
+			return cmp.Or(context.Cause(limit), err)
+		}
+		return s.applied(ctx)
+	}, cancel
 }
 
 // leaseKeys calls fn, which may be nil, for the keys of a lease if the caller has a right on each of them.

@@ -45,6 +45,8 @@ type Member interface {
 	// Applied waits until the published view's index is at least index, which the lookup of a simple token
 	// and the lease calls need.
 	Applied(ctx context.Context, index uint64) error
+	// AwaitAnnounced waits for the writes that another member may have acknowledged before the leader committed them.
+	AwaitAnnounced(ctx context.Context) error
 
 	// Propose sends r through consensus and waits for its result. r is encoded before it waits, so r and
 	// the bytes it aliases may be reused once Propose returns. The wait ends by itself after the request

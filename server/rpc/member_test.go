@@ -266,6 +266,8 @@ func (m *testMember) Applied(ctx context.Context, index uint64) error {
 	return ctx.Err()
 }
 
+func (*testMember) AwaitAnnounced(context.Context) error { return nil }
+
 func (m *testMember) CommitIndex() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

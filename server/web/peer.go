@@ -44,7 +44,8 @@ type PeerSide interface {
 	// RenewLease and LeaseTimeToLive are answered on the leader only: expire.ErrNotPrimary, expire.ErrNotFound.
 	RenewLease(ctx context.Context, id int64) (ttl int64, err error)
 	LeaseTimeToLive(ctx context.Context, id int64) (granted, remaining int64, err error)
-	LeaseKeys(id int64) [][]byte
+	// LeaseKeys includes every put that some member has acknowledged. It waits for a second at most.
+	LeaseKeys(ctx context.Context, id int64) ([][]byte, error)
 	// DowngradeEnabled says whether the cluster is being downgraded, after a read barrier.
 	DowngradeEnabled(ctx context.Context) (bool, error)
 	// HashKV hashes the keys at a revision, 0 for the current one. An error's text is what the asker is shown.

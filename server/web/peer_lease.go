@@ -11,6 +11,8 @@ import (
 	"sluice/stages/expire"
 )
 
+const notCaughtUp = "waiting for node to catch up its applied index has timed out"
+
 // leaseBody reads the body of a lease request once this member has applied what is committed, so that a lease
 // just granted is known here. When it is not ok the answer has been given.
 func (p *peer) leaseBody(rw http.ResponseWriter, r *http.Request) (body []byte, ok bool) {
@@ -22,7 +24,7 @@ func (p *peer) leaseBody(rw http.ResponseWriter, r *http.Request) (body []byte, 
 		return nil, false
 	}
 	if p.Side.CaughtUp(r.Context()) != nil {
-		http.Error(rw, "waiting for node to catch up its applied index has timed out", http.StatusRequestTimeout)
+		http.Error(rw, notCaughtUp, http.StatusRequestTimeout)
 		return nil, false
 	}
 	return body, true
@@ -80,7 +82,10 @@ func (p *peer) timeToLive(rw http.ResponseWriter, r *http.Request) {
 		Header: &pb.ResponseHeader{}, ID: req.ID, TTL: remaining, GrantedTTL: granted,
 	}
 	if req.Keys {
-		out.Keys = p.Side.LeaseKeys(req.ID)
+		if out.Keys, err = p.Side.LeaseKeys(r.Context(), req.ID); err != nil {
+			http.Error(rw, notCaughtUp, http.StatusRequestTimeout)
+			return
+		}
 	}
 	leaseAnswer(rw, out, leaseField)
 }

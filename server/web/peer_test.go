@@ -48,7 +48,9 @@ func (f *fakeSide) RenewLease(_ context.Context, id int64) (int64, error) { retu
 func (f *fakeSide) LeaseTimeToLive(_ context.Context, id int64) (granted, remaining int64, err error) {
 	return 1000, 999, f.err
 }
-func (f *fakeSide) LeaseKeys(int64) [][]byte                       { return [][]byte{[]byte("b")} }
+func (f *fakeSide) LeaseKeys(context.Context, int64) ([][]byte, error) {
+	return [][]byte{[]byte("b")}, nil
+}
 func (f *fakeSide) DowngradeEnabled(context.Context) (bool, error) { return f.err == nil, f.err }
 func (f *fakeSide) HashKV(_ context.Context, rev int64) (PeerHash, error) {
 	return PeerHash{Revision: 9, Hash: 2776257294, CompactRevision: -1, HashRevision: 6}, f.err

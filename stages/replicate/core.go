@@ -1,7 +1,6 @@
 package replicate
 
 import (
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -100,6 +99,10 @@ type core struct {
 	frozen    bool   // a tick came late and leadership was not confirmed since
 	frozenTil uint64 // the read round that confirms it, first asked after the freeze; 0 until one is stepped
 	round     uint64 // newest read round stepped
+
+	announced    uint64            // by this member, in the term that it leads; otherwise 0
+	announcement announcement      // by its leader
+	heldIndexes  []*raftpb.Message // responses to read requests; see holdIndex
 
 	ticks   int            // since the start
 	heardAt map[uint64]int // by member: ticks at its last message to this member as leader
@@ -253,21 +256,6 @@ func (c *core) proposeAs(term uint64, entries []*raftpb.Entry) {
 
 func (c *core) refuse(entries []*raftpb.Entry, why Refusal) {
 	c.out.refusals = append(c.out.refusals, refusal{entries, why})
-}
-
-// read steps one read round. A leader that has not committed in its term is not asked: alone, raft answers
-// at once from a commit index that was on disk, which may lie below what it acknowledged before it was
-// restarted. propose asks again when CommittedTerm reaches Term.
-func (c *core) read(round uint64) {
-	if c.untried() || c.deposed() {
-		return
-	}
-	if c.frozen && c.frozenTil == 0 && round > c.round {
-		c.frozenTil = round
-	}
-	c.round = max(c.round, round)
-	c.trails.ask(0, round)
-	c.node.ReadIndex(binary.BigEndian.AppendUint64(make([]byte, 0, 8), round))
 }
 
 // untried says that this member leads and has committed nothing in its term, or that the Ready that tells has not

@@ -26,6 +26,10 @@ var ErrContradicted error = raftPanic{"this member's log contradicts the cluster
 // leader has been replaced, and has forwarded the request to its successor.
 const challengePrefix = "contradiction"
 
+func isChallenge(m *raftpb.Message) bool {
+	return bytes.HasPrefix(m.Entries[0].GetData(), []byte(challengePrefix))
+}
+
 // screen reports whether m may be stepped. It panics with ErrContradicted.
 func (c *core) screen(m *raftpb.Message) bool {
 	from, term := m.GetFrom(), m.GetTerm()
@@ -44,9 +48,11 @@ func (c *core) screen(m *raftpb.Message) bool {
 			return true
 		}
 		asked, challenged := bytes.CutPrefix(m.Entries[0].GetData(), []byte(challengePrefix))
-		if challenged && len(asked) >= 16 && term == binary.BigEndian.Uint64(asked) &&
-			m.GetIndex() < binary.BigEndian.Uint64(asked[8:]) {
-			panic(ErrContradicted)
+		if challenged && len(asked) >= 16 && term == binary.BigEndian.Uint64(asked) {
+			if m.GetIndex() < binary.BigEndian.Uint64(asked[8:]) {
+				panic(ErrContradicted)
+			}
+			c.unconfirmedCommit = 0 // the leader may have announced it, and need this member to commit it
 		}
 		return !challenged
 	}

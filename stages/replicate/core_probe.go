@@ -38,6 +38,8 @@ type sentAppends struct {
 	end    uint64 // index of its last entry, or the one that it follows
 	commit uint64 // up to which the follower can commit with it
 	tick   int
+
+	listener
 }
 
 // sentTo returns the record for the receiver and the term of m.
@@ -82,7 +84,7 @@ func (c *core) probes(id uint64) (probing bool) {
 
 // isNews reports whether m tells the follower more than the last MsgApp did.
 func (s *sentAppends) isNews(m *raftpb.Message) bool {
-	return len(m.Entries) > 0 || m.GetIndex() != s.end || min(m.GetCommit(), m.GetIndex()) > s.commit
+	return len(m.Entries) > 0 || m.GetIndex() != s.end || min(m.GetCommit(), m.GetIndex()) > max(s.commit, s.inferred())
 }
 
 func (c *core) transmitAppend(s *sentAppends, m *raftpb.Message) {
@@ -121,6 +123,9 @@ func (c *core) noteAppendResponse(m *raftpb.Message) {
 		return
 	}
 	c.allowSnapshot(m, s)
+	if !m.GetReject() {
+		s.stored = max(s.stored, m.GetIndex())
+	}
 	if !s.open || m.GetReject() || m.GetIndex() < s.index {
 		return
 	}
@@ -147,6 +152,9 @@ func (c *core) unreachable(id uint64) {
 // stepHeartbeatResponse keeps raft from collecting up to 1 MiB of entries for a probe that would have no new one.
 func (c *core) stepHeartbeatResponse(m *raftpb.Message) {
 	if s := c.sentAppends[m.GetFrom()]; s != nil && s.term == c.standing.Term && c.standing.Leading {
+		if m.GetTerm() == s.term {
+			c.noteEcho(&s.listener, m)
+		}
 		c.awaitResponse(m.GetFrom(), s)
 		if s.doubted && c.ticks >= s.resendAt {
 			s.open, s.doubted, s.resendAt = false, false, c.ticks+c.set.ElectionTicks

@@ -23,6 +23,7 @@ type trails struct {
 	committed   uint64 // the commit index as last told
 	committedAt int64  // when that was learned
 	hiddenSince int64  // when confGate began to hide a higher one, or 0
+	announcedBy uint64 // the leader, if this turn has committed on its announcement
 
 	ledFrom  uint64              // commit index when this leadership began
 	ledSince int64               // when that was
@@ -31,7 +32,8 @@ type trails struct {
 	owing      bool  // core.owesLeader after the last turn
 	quietSince int64 // the start of the time without entries that HeldBack does not have yet
 
-	asked []askedRound // read rounds without an answer, oldest first
+	asked     []askedRound // read rounds without an answer, oldest first
+	heldSince int64        // of the first of this member's rounds that this turn has released
 }
 
 // Trails take the stage's stamps, see tracing.Trails; nil ones take none.
@@ -55,7 +57,7 @@ type hearing struct {
 // askedRound is a read round, of this member (from is 0) or of one that asked this member for it.
 type askedRound struct {
 	from, number    uint64
-	at              int64
+	at, heldAt      int64
 	term, heartbeat uint64 // by which this leader has asked the others; 0 before
 }
 
@@ -127,9 +129,11 @@ func (t *trails) commit(term, index uint64, hidden bool, unsynced int64) {
 		t.Commit.Record(tracing.Stamp{
 			Term: term, First: t.committed + 1, Last: index, In: t.committedAt, Out: t.now, Bytes: unsynced,
 			Count: int32(index - t.committed), Sync: time.Duration(t.now - cmp.Or(t.hiddenSince, t.now)),
+			Peer: t.announcedBy,
 		})
 		t.committed, t.committedAt, t.hiddenSince = index, t.now, 0
 	}
+	t.announcedBy, t.heldSince = 0, 0
 	if hidden && t.hiddenSince == 0 {
 		t.hiddenSince = t.now
 	}
@@ -164,6 +168,15 @@ func (t *trails) ask(from, number uint64) {
 	t.asked = append(t.asked, askedRound{from: from, number: number, at: t.now})
 }
 
+// hold notes that a round has an index, which must be committed first.
+func (t *trails) hold(from, number uint64) {
+	for i := range t.asked {
+		if a := &t.asked[i]; a.from == from && a.number == number {
+			a.heldAt = t.now
+		}
+	}
+}
+
 // answer notes that a round has its index. Older rounds of the same member need none any more.
 func (t *trails) answer(from, number uint64) {
 	rest := t.asked[:0]
@@ -173,8 +186,13 @@ func (t *trails) answer(from, number uint64) {
 			continue
 		}
 		if a.number == number {
+			if from == 0 { // a read that waits for long is filed under the round that repeats it
+				t.heldSince = cmp.Or(t.heldSince, a.heldAt)
+				a.heldAt = t.heldSince
+			}
 			t.Round.Record(tracing.Stamp{
 				Term: a.term, First: number, Last: number, In: a.at, Out: t.now, Peer: from, Count: 1, Heartbeat: a.heartbeat,
+				Sync: time.Duration(t.now - cmp.Or(a.heldAt, t.now)),
 			})
 		}
 	}
@@ -186,6 +204,9 @@ func (t *trails) beat(m *raftpb.Message) {
 	number := heartbeatOf(m)
 	for i := len(t.asked) - 1; i >= 0 && number != 0; i-- {
 		a := &t.asked[i]
+		if a.heldAt != 0 {
+			continue
+		}
 		if a.term == m.GetTerm() && a.at != t.now {
 			return
 		}

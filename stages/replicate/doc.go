@@ -75,6 +75,34 @@
 // Entries of a deposed leader stop counting as soon as they are replaced in memory. The database and the archive wait
 // for that index.
 //
+// # One round trip
+//
+// Among at most three voters, the leader and any follower are a quorum. Two shortcuts use that, so that a call through a
+// follower takes one round trip. Both need a leader that is a voter and has committed an entry of its term. Neither
+// depends on a clock, and the leader's applied membership decides, as it does for Raft's own quorums.
+//
+// Reads. A round of heartbeats shows that a quorum was still in the leader's term after a read began, so that no later
+// leader had committed anything. For a voter's read, the leader responds at once instead. It is in its term when it
+// responds, and the follower drops a response from an earlier term, so the two are that quorum. etcd does so too.
+//
+// Writes. After each sync, the leader announces its synced index. A follower commits up to the lower of that and its own
+// synced index, if that entry and the announcement are of its current term. The entry is then on a majority of disks in
+// its own term, and neither member has voted in a later term without it. So every later leader has it. The leader
+// announces only to followers that understand it, and only if the nearest of them is at least 1 ms away.
+//
+// A follower can thus acknowledge a write before the leader has committed it. Five rules keep that invisible:
+//
+//  1. Every read index covers what was announced when the request arrived, including the leader's own and a learner's.
+//  2. An index that is not committed never reaches propose, etcd or an older release, which would wait for an entry that
+//     may be replaced. The leader or the follower holds it until it is committed, and drops it when the term ends.
+//  3. Only puts, deletes and transactions are announced. An announcement stops before any other entry until the leader
+//     has committed that. So its commit index covers every acknowledged grant, revocation, alarm and change of users.
+//  4. Nothing is announced while the leader's log has an unapplied membership change. Otherwise a follower could learn
+//     of its commit before that is durable on the leader.
+//  5. A put attaches a key to a lease, so whoever lists a lease's keys first waits for Announced, or for a read index.
+//
+// While no follower can sync, an announced entry stays uncommitted, and reads wait as writes do.
+//
 // # Durability
 //
 // This is what must be durable on the sender before a message leaves:
@@ -84,8 +112,8 @@
 //   - MsgVoteResp: term and vote. Raft delays MsgPreVoteResp in the same way.
 //   - MsgAppResp: the term, and the entries or snapshot that it acknowledges, because the leader counts it towards a
 //     commit.
-//   - MsgApp, MsgHeartbeat: term and vote, and the commit of any membership change that it announces. The entries need
-//     not be durable, because the leader counts its own copy only after the sync.
+//   - MsgApp, MsgHeartbeat: term and vote, and the commit of any membership change that it reveals. The entries need
+//     not be durable, because the leader counts its own copy only after the sync. Those that it announces must be.
 //   - MsgSnap: term and vote, and the log and the database up to the snapshot's index.
 //   - MsgTimeoutNow, MsgReadIndexResp: term and vote, because only a leader sends them.
 //   - MsgHeartbeatResp, MsgPreVote, MsgProp, MsgReadIndex, MsgTransferLeader: nothing.

@@ -23,6 +23,9 @@ type published struct {
 	last      atomic.Uint64
 	kept      atomic.Uint64 // first index in the past
 
+	announced         atomic.Uint64
+	leaderMayAnnounce atomic.Bool
+
 	extraTimeouts atomic.Int64 // by which the backoff exceeded one election timeout at the last tick
 	needsDisk     atomic.Bool  // at the last tick
 }
@@ -38,6 +41,8 @@ func (p *published) init(c *core) {
 func (p *published) update(c *core) {
 	p.committed.Store(c.commit)
 	p.stored.Store(c.stored)
+	p.announced.Store(c.announced)
+	p.leaderMayAnnounce.Store(c.leaderMayAnnounce())
 	p.unsynced.Store(c.log.appliedUnsynced())
 	p.tick.Store(c.lastTick)
 	p.fresh.Store(!c.frozen && c.resigning == 0)
@@ -75,6 +80,12 @@ func (p *published) tickAge(now int64) time.Duration {
 
 // Committed returns the commit index.
 func (s *Stage) Committed() uint64 { return s.published.committed.Load() }
+
+// Announced returns the index up to which followers may have applied writes that the leader has not committed, or 0. Only
+// the leader knows it, unless it makes no announcements.
+func (s *Stage) Announced() (index uint64, known bool) {
+	return s.published.announced.Load(), !s.published.leaderMayAnnounce.Load()
+}
 
 // UnsyncedBytes returns the size of the entries that are applied but not yet synced to this member's WAL.
 func (s *Stage) UnsyncedBytes() int64 { return s.published.unsynced.Load() }

@@ -15,7 +15,7 @@ func (c *core) ready() {
 		c.campaign()
 		c.depart()
 		c.release()
-		if !c.node.HasReady() && !c.stabilize() {
+		if !c.node.HasReady() && !c.stabilize() && !c.inferCommit() {
 			break
 		}
 		rd := c.node.Ready()
@@ -23,6 +23,8 @@ func (c *core) ready() {
 	}
 	c.confStepped, c.asked, c.receivedLast = false, false, 0
 	c.sendDelayed()
+	c.announce()
+	c.releaseIndexes()
 	c.advanceStored()
 	c.trails.commit(c.standing.Term, c.gate.visible(c.commit), c.gate.hides(c.commit), c.aheadOfSync())
 	c.trails.noteHeldBack(c.owesLeader(), c.out.entries > 0)
@@ -86,31 +88,22 @@ func (c *core) dispatch(m *raftpb.Message) {
 		c.sendAppend(m)
 		return
 	case raftpb.MsgHeartbeatResp:
-		c.confirmHeartbeat(m)
+		if string(m.GetContext()) != localHeartbeat {
+			c.echo(m)
+			c.confirmHeartbeat(m)
+		}
 		return
 	case raftpb.MsgSnap:
 		c.sendSnapshot(m)
 		return
 	case raftpb.MsgHeartbeat:
+		c.stampHeartbeat(m)
 		c.trails.beat(m)
 	case raftpb.MsgReadIndexResp:
-		c.trails.answer(m.GetTo(), roundAsked(m))
+		c.confirmedForPeer(m)
+		return
 	}
 	c.send(m)
-}
-
-func (c *core) readState(rs *raft.ReadState) {
-	round := roundOf(rs.RequestCtx)
-	if round == 0 || round > c.round {
-		return // not requested by this process
-	}
-	c.trails.answer(0, round)
-	if c.frozenTil != 0 && round >= c.frozenTil {
-		c.frozen, c.frozenTil = false, 0
-	}
-	if round > c.out.round {
-		c.out.round, c.out.index = round, rs.Index
-	}
 }
 
 func (c *core) append(entries []*raftpb.Entry) {
@@ -161,6 +154,7 @@ func (c *core) stand(rd *raft.Ready) {
 		c.trails.lead(c.commit)
 	}
 	if c.standing.Leader != was.Leader || c.standing.Term != was.Term {
+		c.announced = 0
 		c.trails.follow(c.standing.Term, c.standing.Leader)
 		c.countLoss()
 	}

@@ -78,12 +78,17 @@ func (c *core) receive(m *raftpb.Message) {
 		}
 		return
 	case raftpb.MsgReadIndex:
-		// A sole voter follows the rule of read. With more voters, raft queues the requests until it can respond. That
-		// queue has no bound, so it only grows for an election timeout. The senders repeat their requests.
-		if c.untried() && (c.alone || c.stoodUp() && c.ticks-c.ledAt > c.set.ElectionTicks) || c.deposed() {
+		c.receiveRead(m)
+		return
+	case raftpb.MsgReadIndexResp:
+		if m.GetCommit() != 0 {
+			c.holdIndex(m)
 			return
 		}
-		c.trails.ask(m.GetFrom(), roundAsked(m))
+	case raftpb.MsgHeartbeat:
+		if c.hearHeartbeat(m) {
+			return
+		}
 	}
 	_ = c.node.Step(m) // refused: a response of nobody that raft knows
 }

@@ -121,8 +121,8 @@ func TestTrailsOfARound(t *testing.T) {
 	s.at(2030)
 	s.run()
 	s.check("where it was asked", s.trails[s.first.c.set.ID].Round, 77, 0, tracing.Stamp{First: 77, Last: 77, In: 2000, Out: 2030})
-	led := tracing.Stamp{Term: s.leader.c.standing.Term, First: 77, Last: 77, In: 2005, Out: 2030, Heartbeat: 2}
-	s.check("on the leader", leader.Round, 77, s.first.c.set.ID, led)
+	led := tracing.Stamp{Term: s.leader.c.standing.Term, First: 77, Last: 77, In: 2005, Out: 2030, Heartbeat: 1}
+	s.check("on the leader", leader.Round, 77, s.first.c.set.ID, tracing.Stamp{First: 77, Last: 77, In: 2005, Out: 2005})
 	s.check("the leader's own", leader.Round, 77, 0, led)
 	for id, m := range s.members {
 		if n := len(m.c.trails.asked); n != 0 {

@@ -56,6 +56,24 @@ func IDOf(data []byte) (id uint64) {
 	return id
 }
 
+// WritesKeys reports whether an encoded request is a put, a delete or a transaction, and nothing else.
+func WritesKeys(data []byte) (writes bool) {
+	for len(data) > 0 {
+		f, rest, err := next(data)
+		if err != nil {
+			return false
+		}
+		switch data = rest; f.num {
+		case fieldPut, fieldDeleteRange, fieldTxn:
+			writes = f.typ == protowire.BytesType
+		case fieldHeader, fieldTrace:
+		default:
+			return false
+		}
+	}
+	return writes
+}
+
 // MadeBy says whether the member made the request id: it begins with the low 16 bits of the member's.
 //
 // Rule: contract/disk-and-peer.md 8.2.

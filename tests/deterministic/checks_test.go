@@ -85,7 +85,9 @@ func (p *process) checkLeaderCommit(previous uint64) {
 	if at.index <= max(previous, s.onQuorumUpTo) {
 		return
 	}
-	if !s.onQuorum(s.history[before].membership, at) && !s.onQuorum(s.history[p.configured].membership, at) {
+	if p.isFollowerOf(at.term) {
+		p.checkFollowerCommit(at)
+	} else if !s.onQuorum(s.history[before].membership, at) && !s.onQuorum(s.history[p.configured].membership, at) {
 		s.fail("%s committed entry %d before it was durable on a quorum", p.name, at.index)
 	}
 	s.onQuorumUpTo = at.index
@@ -196,7 +198,9 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	}
 	if m.GetType() == raftpb.MsgReadIndex {
 		p.checkReadContext(m)
+		p.sim.olderReads[readContext(m)] = m.GetIndex() == 0
 	}
+	p.noteReadIndex(m)
 	if m.GetType() == raftpb.MsgAppResp {
 		p.checkRejection(m)
 	}
@@ -213,6 +217,9 @@ func (p *process) checkMessage(m *raftpb.Message) {
 		ok = log.vote == p.id && (log.has(m.GetIndex(), m.GetLogTerm()) || p.sim.leaders[m.GetTerm()] != nil)
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgTimeoutNow, raftpb.MsgReadIndexResp:
 		ok = log.vote == p.id && p.confChanges(log.commit+1, m.GetCommit()) == 0
+		if announced := m.GetIndex(); m.GetType() == raftpb.MsgHeartbeat && announced != 0 {
+			ok = ok && log.has(announced, m.GetTerm()) && p.confChanges(log.commit+1, announced) == 0
+		}
 	case raftpb.MsgVoteResp:
 		ok = m.GetReject() || log.vote == m.GetTo()
 	case raftpb.MsgAppResp:

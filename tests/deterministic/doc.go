@@ -13,8 +13,8 @@
 //   - Kills and power losses: at random, in a stall, a write, a boot or a snapshot install, or right after a vote, an
 //     election, a response or a membership change.
 //   - Membership changes with and without the strict check, leader transfers, snapshots and backups.
-//   - Members that ignore the term of a proposal, as etcd and older releases do, and restarts into such a program while
-//     proposals are queued for it.
+//   - Members that ignore the term of a proposal and the leader's announcements, as etcd and older releases do, and
+//     restarts into such a program while messages are queued for it.
 //   - Repairs of any member at any time, with lagging donors, broken downloads and crashes.
 //
 // # Checks
@@ -28,6 +28,7 @@
 //   - A member that does not advance is sent at most three times the entries that it lacks, and once more for each
 //     MsgAppResp, silence or connection failure. Beyond that, one entry may be repeated per tick. Reads add nothing.
 //   - Whatever log a member keeps for the others can be read back after a purge.
+//   - A follower commits before its leader only writes of keys. Only committed read indexes reach propose or etcd.
 //   - No read is stale, no request is applied twice, and no refused request is applied.
 //   - A watch response has exactly the model's events up to the revision in its header, with their previous values.
 //   - No lease ends within its TTL of an acknowledged renewal, and its keys are deleted in one revision.
@@ -75,7 +76,7 @@
 //
 //	go test ./tests/deterministic -run StaysSafe -seeds 100000 -timeout 3h
 //	go test ./tests/deterministic -run 'TakesEffectTwice|SurviveTheLeaders' -seeds 20000 -timeout 1h
-//	go test ./tests/deterministic -run LastTheirTTL -seeds 8000 -timeout 1h
+//	go test ./tests/deterministic -run 'LastTheirTTL|NoStaleRead' -seeds 8000 -timeout 1h
 //	go test ./tests/deterministic -run MajorityServes -states 10000 -v
 //	go test ./tests/deterministic -run AutomaticMembership -role-seeds 1000
 //	go test ./tests/deterministic -run FindTheirPlace -auto-seeds 20000 -timeout 2h -v

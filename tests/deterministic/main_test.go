@@ -11,6 +11,7 @@ func TestMain(m *testing.M) {
 	optional.Tests("mutants", "TestSearchFindsRemovedSafeguards", "TestSearchFindsPlantedBugsInRoles",
 		"TestSearchFindsRemovedSafeguardsOfScrubbing", "TestSearchFindsRemovedSafeguardsOfPacing",
 		"TestSearchFindsRemovedSafeguardsOfElections", "TestSearchFindsRemovedSafeguardsOfJoining",
-		"TestSearchFindsRemovedSafeguardsOfUnsyncedEntries", "TestSearchFindsRemovedSafeguardsOfRepeatedProposals")
+		"TestSearchFindsRemovedSafeguardsOfUnsyncedEntries", "TestSearchFindsRemovedSafeguardsOfRepeatedProposals",
+		"TestSearchFindsRemovedSafeguardsOfOneRoundTrip")
 	os.Exit(m.Run())
 }

@@ -49,6 +49,7 @@ type process struct {
 	scheduled   [tasks]bool
 	stalled     [tasks]time.Duration // until when a task cannot run
 	applied     uint64
+	readIndex   uint64                   // the highest that it has given to propose or to an older program
 	database    position                 // the last entry in its file
 	matched     position                 // the highest index that it has acknowledged, with the leader's term
 	unsyncedMax int64                    // --raft-unsynced-bytes
@@ -204,6 +205,7 @@ func (p *process) run(task runtime.Task) error {
 			p.heard[id] = p.sim.now
 		}
 		p.unread = p.unread[:0]
+		defer p.checkReadIndexes()
 		defer p.checkCut()
 		defer p.noteCommit()
 		defer p.checkLeaderCommit(p.stepped.Raft().Committed())
@@ -294,6 +296,7 @@ func (p *process) Refuse(entries []*raftpb.Entry, why replicate.Refusal) {
 
 func (p *process) ReadIndexed(round, index uint64) {
 	p.sim.trace(p.name, "read index", index)
+	p.readIndex = max(p.readIndex, index)
 	if round > p.firstID+idsMax && !*outcomesOnly {
 		p.sim.fail("stale read: %s accepted a read index that it never requested", p.name)
 	}

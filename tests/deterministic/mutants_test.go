@@ -27,7 +27,7 @@ type mutant struct {
 // TestEveryMutantMatchesTheSource runs without -mutants and builds nothing. Add every new table to it.
 func TestEveryMutantMatchesTheSource(t *testing.T) {
 	for _, m := range slices.Concat(generalMutants(), unsyncedMutants(), repeatMutants(), electionMutants(),
-		joinMutants(), roleMutants(), scrubMutants(), pacerMutants()) {
+		joinMutants(), roleMutants(), scrubMutants(), pacerMutants(), roundTripMutants()) {
 		t.Run(m.name, func(t *testing.T) { m.overlay(t) })
 	}
 }
@@ -47,7 +47,7 @@ func generalMutants() []mutant {
 		outcomesOnly: true, want: "no progress",
 	}, {
 		name: "any read index is accepted",
-		file: "stages/replicate/ready.go", old: " || round > c.round", new: "",
+		file: "stages/replicate/core_reads.go", old: " || round > c.round", new: "",
 		want: "stale read",
 	}, {
 		name: "a read is retried under the same number",

@@ -54,6 +54,7 @@ func (t transport) Send(id uint64, msgs []*raftpb.Message) (refused []*raftpb.Me
 	for _, m := range msgs {
 		s.trace(t.name, raftpb.MessageType_name[int32(m.GetType())]+" to "+to.name,
 			m.GetTerm(), m.GetLogTerm(), m.GetIndex(), uint64(len(m.GetEntries())), m.GetCommit(), m.GetRejectHint())
+		t.hideExtensions(m)
 		t.checkMessage(m)
 		t.checkTraffic(m)
 		switch {
@@ -148,6 +149,7 @@ func (p *process) receive(encoded []byte) error {
 	}
 	p.noteProgress(m)
 	p.asItsProgram(m)
+	p.hideExtensions(m)
 	if t := m.GetType(); t == raftpb.MsgReadIndex {
 		p.contexts[readContext(m)]--
 	} else if t == raftpb.MsgHeartbeatResp || t == raftpb.MsgAppResp {

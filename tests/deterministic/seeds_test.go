@@ -43,6 +43,9 @@ func newRunner(t *testing.T) *runner {
 func (r *runner) run(seed uint64) (traceHash uint64, err error) {
 	return r.runWith(seed, func(s *simulation) error {
 		s.base.PeerBytes, s.base.ApplyBytes = backlogBytes(seed), 4*backlogBytes(seed)
+		if seed%3 == 0 { // followers then commit many entries before their leader
+			s.linkDelay = heartbeat / 4
+		}
 		s.requireReadableLogs()
 		return s.run()
 	})
@@ -89,7 +92,7 @@ func TestClusterStaysSafeAndRecovers(t *testing.T) {
 	t.Logf("%+v, dropped appends: %d, bytes read back: %d", c, dropped, reread)
 	rarest := min(dropped, reread, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs,
 		c.retries, c.repeats, c.strictChanges, c.denials, c.events, c.notifications, c.resumptions, c.compacted, c.renewals, c.expiries,
-		c.backups, c.repliesAhead, c.crashesAhead)
+		c.backups, c.repliesAhead, c.crashesAhead, c.followerCommits, c.earlyIndexes)
 	if !t.Failed() && *seeds >= 100 && rarest == 0 {
 		t.Error("some kind of event never happened")
 	}

@@ -55,11 +55,12 @@ type simulation struct {
 	history      history
 	leaders      map[uint64]*process
 	newestTerm   uint64            // that had a leader
-	onQuorumUpTo uint64            // the highest index that a leader has committed
+	onQuorumUpTo uint64            // the highest index that a member has committed
 	commits      []position        // each new highest index, with the term of the leader that committed it
 	commitByTerm map[uint64]uint64 // the highest commit index that a member has known in each term
 	sightings    map[position]sighting
 	requests     map[uint64]*request
+	olderReads   map[string]bool // by context: whether an older program has asked for that read index
 }
 
 // counts shows what the runs exercised.
@@ -69,6 +70,7 @@ type counts struct {
 	changes, strictChanges, denials               int
 	events, notifications, resumptions, compacted int
 	renewals, expiries, backups                   int
+	followerCommits, earlyIndexes                 int // before the leader's commit
 	deposedRenewals                               int // acknowledged, although sent after the next election
 	repliesAhead, crashesAhead                    int // of a member that has applied entries before its own sync
 }
@@ -154,7 +156,7 @@ func (s *simulation) draw() {
 
 func (s *simulation) resetChecks() {
 	s.leaders, s.sightings, s.requests = map[uint64]*process{}, map[position]sighting{}, map[uint64]*request{}
-	s.commitByTerm = map[uint64]uint64{}
+	s.commitByTerm, s.olderReads = map[uint64]uint64{}, map[string]bool{}
 	s.history = history{{revision: 1, membership: &membership{}}}
 }
 

@@ -193,6 +193,17 @@ func linkFault(name string, draw func(dice) simtcp.Fault) fault {
 	}}
 }
 
+// narrowUplink limits what a member can send to each of its peers.
+func narrowUplink(s *sim, d dice, n *node) (string, func()) {
+	f, ends := simtcp.Fault{BytesPerSecond: scale(d, 10<<10, 200<<10)}, []func(){s.slow(n)}
+	for _, other := range s.all() {
+		if other != n {
+			ends = append(ends, s.cluster.Net.Impair(n.Addr, other.Addr, f))
+		}
+	}
+	return fmt.Sprintf("%s has a %s to its peers", n, describe(f)), join(ends...)
+}
+
 func describe(f simtcp.Fault) string {
 	switch {
 	case f.Cut:

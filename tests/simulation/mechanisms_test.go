@@ -13,12 +13,13 @@ import (
 // name and labels in /metrics.
 type mechanism struct{ name, evidence string }
 
-const countHandovers = "handover by a slow leader"
+const countHandovers, countLinkHandovers = "handover by a slow leader", "handover for a broken link"
 
 var mechanisms = []mechanism{
 	{"fast failover", "peer is gone"},
 	{"leadership transfer at a stop", "leadership transfer finished"},
 	{countHandovers, "transferring leadership because this member is slow"},
+	{countLinkHandovers, "because this member cannot reach a voter"},
 	{"resignation", `"commit-delay"`},
 	{"stepping down for a stalled disk", `sluice_leader_step_downs_total{reason="disk"}`},
 	{"stepping down for a full volume", `sluice_leader_step_downs_total{reason="space"}`},
@@ -71,6 +72,7 @@ const (
 	countEvents    = "clients: watch events"
 	countRenewals  = "clients: lease renewals"
 	countLosses    = "clients: leases lost to faults"
+	countDependent = "clients: calls that depend on one through another member"
 	countHolds     = "clients: holds of the lock"
 	countRevoked   = "clients: revocations"
 	countSnapshots = "clients: snapshots saved"
@@ -99,7 +101,7 @@ func countedNames() (names []string) {
 		names = append(names, m.name)
 	}
 	return append(names, countProgress, countRechecks, countCalls, countEvents, countRenewals, countLosses, countHolds,
-		countRevoked, countSnapshots, countAgreed)
+		countDependent, countRevoked, countSnapshots, countAgreed)
 }
 
 func mechanismReport(counts map[string]int) string {

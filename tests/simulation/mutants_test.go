@@ -73,6 +73,14 @@ func mutants() []mutant {
 			New: "s.m.replicate.LeaderTerm() != 0",
 		}},
 	}, {
+		name: "a lease's keys do not wait for announced puts", breaks: linearizable, seed: 1,
+		changes: []mutation.Change{{File: "runtime/facade.go", Old: "m.Applied(ctx, index)\n\t\t}", New: "m.Applied(ctx, index*0)\n}"}},
+	}, {
+		name: "the changes of leases are announced", breaks: linearizable, seed: 1,
+		changes: []mutation.Change{{
+			File: "stages/replicate/core_announce.go", Old: " && wire.WritesKeys(e.GetData())", New: " || wire.WritesKeys(nil)",
+		}},
+	}, {
 		name: "the WAL is not synced", breaks: troubleEnds, seed: 448,
 		changes: []mutation.Change{
 			{File: "tests/simulation/cluster/disk.go", Old: "awaitSync(); err != nil {", New: "awaitSync(); true {"},

@@ -63,7 +63,10 @@ func (s *sim) restartAll(faulty context.Context, d dice, _ *node) {
 func (s *sim) moveLeader(faulty context.Context, _ dice, n *node) {
 	var leader *node
 	var request pb.MoveLeaderRequest
-	s.locked(func() { leader, request.TargetID, s.health.chosen = s.health.leader, n.id, n })
+	s.locked(func() {
+		leader, request.TargetID = s.health.leader, n.id
+		s.health.chosen, s.health.chosenAt = n, time.Now()
+	})
 	if leader == nil || leader == n {
 		return
 	}

@@ -87,6 +87,9 @@ func simulate(t *testing.T, seedText, dir string) {
 	w := drawWorld(seed)
 	bubble.Test(t, func(t *testing.T) {
 		cfg := cluster.Config{Dir: dir, Delay: w.delay, Sync: w.commit, SegmentBytes: w.segmentBytes, TLS: w.tls}
+		if w.nearClients {
+			cfg.Delay, cfg.PeerDelay = delayMin, w.delay-delayMin
+		}
 		if w.traced {
 			cfg.SpanExporter = tracetest.NewNoopExporter()
 		}

@@ -20,6 +20,7 @@ const (
 	outageMax = 6 * time.Second
 	// handoverMax is added while the leader is slow or partly connected.
 	handoverMax = 15 * time.Second
+	choiceLasts = 30 * time.Second // after move-leader
 
 	probeInterval, probeTimeout = 250 * time.Millisecond, time.Second
 	surveyInterval              = 500 * time.Millisecond
@@ -47,6 +48,7 @@ type health struct {
 	leader       *node
 	term         uint64
 	chosen       *node // the last target of move-leader
+	chosenAt     time.Time
 	voters       int
 	slowLeaderAt time.Time
 	fullVolumes  int
@@ -217,8 +219,9 @@ func (s *sim) judgeService() {
 	if slow {
 		h.slowLeaderAt = now
 	}
-	// As the manual says, a leader that the operator has chosen may stay, and so may one soon after another handover.
-	stays := slow && (h.leader == h.chosen || s.counted(countHandovers) > 0)
+	// As the manual says, a leader that was just chosen may stay, and so may one after another handover.
+	chosen := h.leader == h.chosen && now.Sub(h.chosenAt) < choiceLasts+attemptTimeout
+	stays := slow && (chosen || s.counted(countHandovers)+s.counted(countLinkHandovers) > 0)
 	for _, n := range s.nodes {
 		if healthy <= voters/2 || stays || h.alarm() || !n.voter || !n.healthy() || n.exemptions > 0 || n.leaving {
 			n.owedSince = now

@@ -77,6 +77,7 @@ func (s *sim) run() {
 	s.startRegisters(working, &writers)
 	s.startWatchers(watching, &watchers)
 	s.startLeases(working, &writers)
+	s.startDependentCalls(working, &writers)
 	s.startContenders(working, &writers)
 	users := s.startRevocations(faulty, watching, &troubles)
 

@@ -17,6 +17,7 @@ type world struct {
 	lasts            time.Duration // the time with faults
 
 	delay        time.Duration // from one host to another
+	nearClients  bool          // only the members are that far apart, so a client can outrun their messages
 	commit       time.Duration // of a WAL sync
 	segmentBytes int64
 
@@ -67,12 +68,14 @@ func subset[T any](d dice, list []T, n int) (chosen []T) {
 	return chosen
 }
 
+const delayMin = 50 * time.Microsecond
+
 func drawWorld(seed uint64) *world {
 	d := newDice(seed, "world")
 	w := &world{
 		seed: seed, voters: pick(d, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5), learners: pick(d, 0, 0, 0, 1, 2),
 		lasts: scale(d, 40*time.Second, 100*time.Second), segmentBytes: scale[int64](d, 256<<10, 8<<20),
-		delay: scale(d, 50*time.Microsecond, 20*time.Millisecond),
+		delay: scale(d, delayMin, 20*time.Millisecond),
 		commit: pick(d,
 			scale(d, time.Millisecond, 30*time.Millisecond), scale(d, 30*time.Millisecond, 100*time.Millisecond)),
 		auto: d.chance(0.35), auth: d.chance(0.4), tls: d.chance(0.1), archive: d.chance(0.2), backups: d.chance(0.15),
@@ -96,6 +99,7 @@ func drawWorld(seed uint64) *world {
 	if d := newDice(seed, "links"); d.chance(0.08) {
 		w.narrowLinks(d)
 	}
+	w.nearClients = w.delay > delayMin && newDice(seed, "distance").chance(0.5)
 	return w
 }
 
@@ -103,7 +107,8 @@ func drawWorld(seed uint64) *world {
 // fault of the right link, and no other trouble meanwhile.
 func (w *world) narrowLinks(d dice) {
 	w.voters, w.bulk = max(w.voters, 3), cmp.Or(w.bulk, drawBulkLoad(d).withoutQuota())
-	w.faults, w.faultLoops, w.troubleMax = faultsNamed("throttle", "reset"), 1, 15*time.Second
+	w.faults = append(faultsNamed("reset"), fault{"narrow uplink", narrowUplink})
+	w.faultLoops, w.troubleMax = 1, 15*time.Second
 	w.flags = append(w.flags, "--snapshot-count=20", "--snapshot-catchup-entries=5")
 }
 
@@ -174,8 +179,8 @@ func (w *world) String() string {
 	line("faults for %v, %d at a time: %q; crashes at a start: %t", w.lasts.Round(time.Second), w.faultLoops, w.faults,
 		w.crashLoops)
 	line("the operator's tasks: %q; all go back to copies: %t", w.tasks, w.copies)
-	line("routes %q: %d clients of keys, %d watchers, %d contenders for a lock; revocations %t",
-		w.routes, w.registers, w.watchers, w.contenders, w.revocations)
+	line("routes %q: %d clients of keys, %d watchers, %d contenders for a lock; revocations %t; nearby %t",
+		w.routes, w.registers, w.watchers, w.contenders, w.revocations, w.nearClients)
 	if w.bulk.dataBytes > 0 {
 		line("%v", w.bulk)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -29,7 +30,8 @@ const (
 	noticeFor = time.Hour
 )
 
-// RunHandover transfers leadership when this member is much slower as the leader than another voter would be.
+// RunHandover transfers leadership when this member is much slower as the leader than another voter would be, or
+// reaches fewer voters.
 func (c *Controller) RunHandover(ctx context.Context) error {
 	work, cancel := worker.UntilStop(ctx, c.env)
 	defer cancel()
@@ -50,7 +52,7 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 	began := time.Now()
 	stillLeads := func() bool {
 		if c.chosenIn.CompareAndSwap(term, 0) {
-			core.choose()
+			core.choose(time.Since(began))
 		}
 		return ctx.Err() == nil && c.cfg.Raft.LeaderTerm() == term
 	}
@@ -79,11 +81,14 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 }
 
 // awaitHint sleeps, and returns a sample of this member's delay that costs no message: how late it woke up, how
-// soon a quorum responded to the latest poll of the statuses, or its backlog.
+// soon a quorum responded to the latest poll of the statuses, its backlog, or the silence of a voter that others hear.
 func (c *Controller) awaitHint(ctx context.Context) time.Duration {
 	due := time.Now().Add(rand.N(hintGapMax))
 	sleep.For(ctx, time.Until(due))
 	late := time.Since(due)
+	if len(c.cutOffVoters()) > 0 {
+		return max(late, 2*c.env.Election) // more than the hint of a voter that is merely down
+	}
 	var polls []time.Duration
 	for _, v := range c.otherVoters() {
 		status, ok := c.cfg.Board.Peer(v.ID)
@@ -103,7 +108,8 @@ func (c *Controller) otherVoters() []members.Member {
 	return peercall.Others(c.cfg.Network.Members().Voters(), c.env.ID)
 }
 
-// hasRivals reports whether the other voters that run Sluice are a quorum. Otherwise none can be shown to be faster.
+// hasRivals reports whether the other voters that run Sluice are a quorum, or may reach one that this member does not.
+// Otherwise none can be shown to be better.
 func (c *Controller) hasRivals() bool {
 	others, rivals := c.otherVoters(), 0
 	for _, v := range others {
@@ -111,15 +117,16 @@ func (c *Controller) hasRivals() bool {
 			rivals++
 		}
 	}
-	return rivals > (len(others)+1)/2
+	return rivals > (len(others)+1)/2 || len(c.cutOffVoters()) > 0
 }
 
 // survey has the other voters measure their delays, and measures this member's load meanwhile.
 func (c *Controller) survey(ctx context.Context) survey {
 	others, before, began := c.otherVoters(), c.cfg.Usage(), time.Now()
-	reports := c.collectReports(ctx, others)
+	cutOff := c.cutOffVoters()
+	reports := c.collectReports(ctx, others, cutOff)
 	s := survey{
-		leader: c.env.ID, voters: []uint64{c.env.ID}, reports: map[uint64]report{},
+		leader: c.env.ID, voters: []uint64{c.env.ID}, reports: map[uint64]report{}, cutOff: cutOff,
 		load: c.cfg.Usage().loadSince(before, time.Since(began)), handover: c.latestHandover(),
 	}
 	s.backlog = c.lastingBacklog(ctx)
@@ -138,12 +145,12 @@ func (c *Controller) survey(ctx context.Context) survey {
 
 // collectReports returns nil for a voter that does not report. Under a backlog, writes are about to time out. It
 // then asks for a brief measurement, and waits only for a quorum, or until a sound link would have brought every report:
-// an overloaded link can hold up a call for seconds.
-func (c *Controller) collectReports(ctx context.Context, others []members.Member) []*report {
+// an overloaded link can hold up a call for seconds. It is as brief while a voter is cut off, and does not call that one.
+func (c *Controller) collectReports(ctx context.Context, others []members.Member, cutOff []uint64) []*report {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var request []byte
-	if c.currentBacklog() > 0 {
+	if c.currentBacklog() > 0 || len(cutOff) > 0 {
 		request = []byte(measureBriefly)
 	}
 	overdue := time.AfterFunc(measureLength(request)+3*pingTimeout/2, func() {
@@ -154,6 +161,9 @@ func (c *Controller) collectReports(ctx context.Context, others []members.Member
 	defer overdue.Stop()
 	var arrived atomic.Int64
 	return peercall.FanOut(ctx, others, measureFor+3*pingTimeout, func(ctx context.Context, v members.Member) *report {
+		if slices.Contains(cutOff, v.ID) {
+			return nil
+		}
 		var r report
 		body, err := c.cfg.Network.Call(ctx, v.ID, callMeasure, request)
 		if err != nil || json.Unmarshal(body, &r) != nil {
@@ -186,9 +196,13 @@ func (c *Controller) fitSuccessors(backlog bool) (ids []uint64) {
 }
 
 func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
-	const message = "transferring leadership because this member is slow"
+	message, clause, label := "transferring leadership because this member is slow", "it is slow", "slow"
+	if m.reachesMore {
+		message, clause, label = "transferring leadership because this member cannot reach a voter",
+			"it cannot reach a voter", "link"
+	}
 	log := c.env.Log.With(zap.String("local-member-id", text.Hex(c.env.ID)), zap.Duration("quorum-delay", m.ours))
-	why := event.Field(event.Handover, "{member} hands over its leadership because it is slow.")
+	why := event.Field(event.Handover, "{member} hands over its leadership because %s.", clause)
 	var err error
 	if m.backlog > 0 {
 		log.Warn(message, zap.Duration("commit-delay", m.backlog), why)
@@ -206,19 +220,25 @@ func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 		}
 		return
 	}
-	c.countStepDown("slow")
+	c.countStepDown(label)
 	successor, _ := c.cfg.Network.Members().Get(m.to)
-	detail := fmt.Sprintf("%s only %v", successor.Name, m.theirs.Round(100*time.Microsecond))
-	if m.backlog > 0 {
-		detail = fmt.Sprintf("%v to commit a write", m.backlog.Round(100*time.Millisecond))
-	}
-	notice := finding.Notice.At(finding.Info,
-		"At %s, {member} handed leadership to %s, because it needed %v to hear from a quorum, and %s.",
-		now.UTC().Format(time.RFC3339), successor.Name, m.ours.Round(time.Millisecond), detail)
+	notice := finding.Notice.At(finding.Info, "At %s, {member} handed leadership to %s, because %s.",
+		now.UTC().Format(time.RFC3339), successor.Name, m.explain(successor.Name))
 	notice.Runbook = finding.Runbooks + "a-slow-leader-has-handed-over"
 	c.env.Conditions.Probe("handover", func() []finding.Condition {
 		return finding.If(time.Since(now) < noticeFor, notice)
 	})
+}
+
+func (m move) explain(successor string) string {
+	needed := fmt.Sprintf("it needed %v to hear from a quorum", m.ours.Round(time.Millisecond))
+	switch {
+	case m.reachesMore:
+		return "it could not reach every voter that another one could"
+	case m.backlog > 0:
+		return fmt.Sprintf("%s, and %v to commit a write", needed, m.backlog.Round(100*time.Millisecond))
+	}
+	return fmt.Sprintf("%s, and %s only %v", needed, successor, m.theirs.Round(100*time.Microsecond))
 }
 
 // pastHandover is this member's latest handover, or a later resignation of its leader.

@@ -8,7 +8,8 @@ import (
 
 const (
 	// A successor must hear from a quorum slowerBy times sooner than the leader, and save at least savingMin. At that
-	// factor, the leader's own clients wait a quarter longer afterwards, which is the most that they may lose.
+	// factor, the leader's own clients wait a quarter longer afterwards, which is the most that they may lose. That
+	// stays true of grants and revocations where a put through a follower takes one round trip.
 	slowerBy  = 4
 	savingMin = 10 * time.Millisecond
 	// headroom is how many times the leader's CPU time and traffic a successor must have room for.
@@ -23,6 +24,8 @@ const (
 	// The pause after a handover grows by handoverPauseGrowth, for as long as each is followed by another.
 	handoverPauseMin, handoverPauseMax = 30 * time.Second, 8 * time.Hour
 	handoverPauseGrowth                = 4
+	// choiceLasts is how long a leader that a client has chosen may stay although it is slow.
+	choiceLasts = handoverPauseMin
 
 	unreachable = time.Duration(math.MaxInt64 / 16) // sums of a few do not overflow
 )
@@ -51,6 +54,7 @@ type survey struct {
 	leader   uint64
 	voters   []uint64 // with the leader
 	down     []uint64 // the voters that it has no connection to
+	cutOff   []uint64 // the voters that do not respond to it, but may to others
 	fit      []uint64 // the voters that could lead now, by their logs, disks and volumes
 	reports  map[uint64]report
 	load     resources
@@ -124,6 +128,11 @@ func (s survey) faster(id uint64) bool {
 		capacity.Cores >= headroom*s.load.Cores && capacity.BytesPerSecond >= headroom*s.load.BytesPerSecond
 }
 
+// better reports whether id should lead. Serving every member's clients ranks above speed.
+func (s survey) better(id uint64) bool {
+	return s.reachesMore(id) || s.faster(id) && s.reach(id) >= s.reach(s.leader)
+}
+
 // forwardedDelay returns what the leader's own clients would wait under the successor id.
 func (s survey) forwardedDelay(id uint64) time.Duration {
 	return s.delay(s.leader, id, unreachable) + s.quorumDelay(id)
@@ -148,6 +157,7 @@ func (s survey) nextPause() (time.Duration, bool) {
 type move struct {
 	to           uint64
 	ours, theirs time.Duration // the quorum delays
+	reachesMore  bool          // that is the reason, and not speed
 	pause        time.Duration
 	backlog      time.Duration // the survey's; unless it is 0, the leader resigns, and the followers choose its successor
 }
@@ -155,16 +165,16 @@ type move struct {
 // slowCore decides when the leader of one term surveys the voters, and whether it hands over. Times count from any
 // fixed moment. The zero value is a new leader.
 type slowCore struct {
-	chosen   bool          // by an operator
-	accepted time.Duration // the quorum delay with which it was chosen; 0 until that is known
+	chosenUntil time.Duration // by a client
+	accepted    time.Duration // the quorum delay with which it was chosen; 0 until that is known
 
-	previous *survey // it found a faster voter, which the next survey must confirm
+	previous *survey // it found a better voter, which the next survey must confirm
 
 	hint, pause, next time.Duration // a recent high hint that began a survey, the pause after the latest, and its end
 }
 
-// choose notes that an operator has made this member the leader.
-func (c *slowCore) choose() { *c = slowCore{chosen: true} }
+// choose notes that a client has made this member the leader.
+func (c *slowCore) choose(now time.Duration) { *c = slowCore{chosenUntil: now + choiceLasts} }
 
 // wantsSurvey takes a hint, which is a single sample of the leader's delay.
 func (c *slowCore) wantsSurvey(now, hint time.Duration) bool {
@@ -172,7 +182,7 @@ func (c *slowCore) wantsSurvey(now, hint time.Duration) bool {
 	switch {
 	case c.previous != nil:
 		return true
-	case hint < savingMin && (!c.chosen || c.accepted > 0):
+	case hint < savingMin && (now >= c.chosenUntil || c.accepted > 0):
 		return false
 	case now < c.next && !grown:
 		return false
@@ -192,31 +202,40 @@ func (c *slowCore) step(now time.Duration, s survey) (move, bool) {
 	if s.congested() {
 		previous = &s
 	}
-	if c.chosen && c.accepted == 0 && ours < unreachable {
+	chosen := now < c.chosenUntil
+	if chosen && c.accepted == 0 && ours < unreachable {
 		c.accepted = ours
 	}
-	tolerated := c.chosen && (c.accepted == 0 || ours < worseBy*c.accepted+savingMin)
+	tolerated := chosen && (c.accepted == 0 || ours < worseBy*c.accepted+savingMin) &&
+		!slices.ContainsFunc(s.fit, s.reachesMore)
 	pause, allowed := s.nextPause()
-	if previous == nil && allowed && !tolerated && slices.ContainsFunc(s.fit, s.faster) {
+	if previous == nil && allowed && !tolerated && slices.ContainsFunc(s.fit, s.better) {
 		c.previous = &s
 		return move{}, false
 	}
 	c.pause = min(max(2*c.pause, surveyPauseMin), surveyPauseMax)
 	c.next = now + c.pause
+	if tolerated {
+		c.next = min(c.next, c.chosenUntil)
+	}
 	if previous == nil || !allowed || tolerated {
 		return move{}, false
 	}
 	to, ok := successorAfter(*previous, s)
-	return move{to: to, ours: ours, theirs: s.quorumDelay(to), pause: pause, backlog: s.backlog}, ok
+	return move{
+		to: to, ours: ours, theirs: s.quorumDelay(to), reachesMore: s.reachesMore(to), pause: pause, backlog: s.backlog,
+	}, ok
 }
 
-// successorAfter returns the voter that was faster in both surveys, and that costs the leader's own clients least.
+// successorAfter returns the voter that was better in both surveys, and that costs the leader's own clients least.
 func successorAfter(first, second survey) (id uint64, ok bool) {
 	ours := first.ownDelay() + second.ownDelay()
-	least := ours + ours/slowerBy + 1
+	var least time.Duration
 	for _, candidate := range second.fit {
 		cost := first.forwardedDelay(candidate) + second.forwardedDelay(candidate)
-		if cost < least && first.faster(candidate) && second.faster(candidate) {
+		needed := first.reachesMore(candidate) && second.reachesMore(candidate)
+		worthIt := first.better(candidate) && second.better(candidate) && cost <= ours+ours/slowerBy
+		if (needed || worthIt) && (id == 0 || cost < least) {
 			id, least = candidate, cost
 		}
 	}

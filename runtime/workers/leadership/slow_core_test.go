@@ -201,21 +201,49 @@ func TestVaryingHintsDoNotKeepSurveysFrequent(t *testing.T) {
 	}
 }
 
-func TestChosenLeaderStaysUntilItGetsClearlyWorse(t *testing.T) {
+func TestChosenLeaderStaysUntilItGetsClearlyWorseOrTheChoiceExpires(t *testing.T) {
+	const changeAt = 5 * time.Second
 	for _, c := range []struct {
 		chosenAt, later time.Duration
-		moves           bool
-	}{{100 * ms, 100 * ms, false}, {100 * ms, 180 * ms, false}, {100 * ms, 250 * ms, true}, {ms, 100 * ms, true}} {
+		expires         bool
+	}{{100 * ms, 100 * ms, true}, {100 * ms, 180 * ms, true}, {100 * ms, 250 * ms, false}, {ms, 100 * ms, false}} {
 		var core slowCore
-		core.choose()
-		m, at, _ := play(&core, time.Hour, func(now time.Duration) survey {
-			if now < time.Minute {
+		core.choose(0)
+		_, at, _ := play(&core, time.Hour, func(now time.Duration) survey {
+			if now < changeAt {
 				return surveyOf(c.chosenAt, ms, ms)
 			}
 			return surveyOf(c.later, ms, ms)
 		})
-		if (m.to != 0) != c.moves || at < time.Minute {
-			t.Errorf("%+v: moves to %d at %v", c, m.to, at)
+		if at < changeAt || at > choiceLasts+3*measureFor || c.expires != (at > choiceLasts) {
+			t.Errorf("%+v: moves at %v", c, at)
+		}
+	}
+}
+
+func TestAVoterThatReachesMoreVotersLeads(t *testing.T) {
+	cutOff := func(s survey, id uint64) survey {
+		s.cutOff, s.fit = []uint64{id}, slices.DeleteFunc(s.fit, func(fit uint64) bool { return fit == id })
+		return s.withoutReports(id)
+	}
+	loses := func(peer uint64) func(*report) { return func(r *report) { r.Delays[peer] = pingTimeout } }
+	for name, c := range map[string]struct {
+		s    survey
+		want uint64
+	}{
+		"a broken link":                  {cutOff(surveyOf(ms, ms, ms), 2), 3},
+		"although it is far away":        {cutOff(surveyOf(ms, ms, 100*ms), 2), 3},
+		"a dead voter":                   {cutOff(surveyOf(ms, ms, ms), 2).with(loses(2), 3), 0},
+		"the one of five that hears all": {cutOff(surveyOf(ms, ms, ms, ms, ms), 2).with(loses(2), 3).with(loses(3), 4), 5},
+		"beside etcd":                    {cutOff(surveyOf(ms, ms, ms, ms, ms), 2).withEtcd(4, 5), 3},
+		"no return to a faster voter":    {surveyOf(100*ms, ms, ms, ms, ms).with(loses(5), 2, 3, 4).withFit(2, 3, 4), 0},
+	} {
+		var core slowCore
+		core.choose(0)
+		core.step(choiceLasts*time.Duration(1-len(c.s.cutOff)), c.s) // a broken link ends a choice early
+		m, ok := core.step(choiceLasts, c.s)
+		if m.to != c.want || ok != (c.want != 0) || ok != m.reachesMore {
+			t.Errorf("%s: got %+v, want a move to %d", name, m, c.want)
 		}
 	}
 }

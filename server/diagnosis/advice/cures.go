@@ -172,9 +172,9 @@ func (c *cluster) describeNetwork(d *diagnosis, s suspect) {
 	if quorum > 0 {
 		d.note("After its own sync, %s waits %s for a quorum.", leader.Name, duration(quorum))
 	}
-	trip := c.meters(called[0]).Requests().mean()
+	trip, trips := c.meters(called[0]).Requests().mean(), c.followerRoundTrips(leader)
 	if ack := c.member(called[0]).Ack; ack >= 2*feltSeconds { // the means include the time before the link became slow
-		quorum, trip = c.quorumAck()-leader.Meters.sync(), 2*ack
+		quorum, trip = c.quorumAck()-leader.Meters.sync(), trips*ack
 	}
 	d.members = []string{leader.Name}
 	d.fact = stating("the network between the leader %s and its peers %s the limit", leader.Name, is)
@@ -190,7 +190,20 @@ func (c *cluster) describeNetwork(d *diagnosis, s suspect) {
 		d.cure = fmt.Sprintf("Make %s the leader: it receives %s of the requests, and has to ask %s for each.",
 			busiest.Name, percent(n/c.requests.Count), leader.Name)
 		d.moveFrom, d.moveTo = leader.ClientURL, busiest.ID
+		if trips == 1 {
+			d.note("That shortens calls about leases. Puts and gets gain only if %s is nearer to another voter than to %s.",
+				busiest.Name, leader.Name)
+		}
 	}
+}
+
+// followerRoundTrips returns how many round trips a put or get through a voter takes.
+func (c *cluster) followerRoundTrips(leader Member) float64 {
+	voters := slices.DeleteFunc(slices.Clone(c.all), func(m Member) bool { return m.Learner })
+	if len(voters) > 3 || leader.Etcd {
+		return 2
+	}
+	return 1
 }
 
 func describeFlood(d *diagnosis, m Member) {

@@ -61,14 +61,19 @@ func (p peerService) LeaseTimeToLive(ctx context.Context, id int64) (granted, re
 }
 
 // LeaseKeys are the keys that are attached to a lease.
-func (p peerService) LeaseKeys(id int64) (keys [][]byte) {
+func (p peerService) LeaseKeys(ctx context.Context, id int64) (keys [][]byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, caughtUpMax)
+	defer cancel()
+	if err := p.AwaitAnnounced(ctx); err != nil {
+		return nil, err
+	}
 	view := p.View()
 	defer view.Release()
 	view.Leases.Keys(id, func(key string) bool {
 		keys = append(keys, []byte(key))
 		return true
 	})
-	return keys
+	return keys, nil
 }
 
 // DowngradeEnabled says whether the cluster is being downgraded, after a read barrier.

@@ -78,13 +78,14 @@ func decodePost(body []byte, contentType string) (msgs []*raftpb.Message, err er
 // heartbeats and the responses of one term, only the one that covers the others is kept. It changes no message.
 func condense(msgs []*raftpb.Message) (out []*raftpb.Message) {
 	type class struct {
-		kind   raftpb.MessageType
-		reject bool
+		kind              raftpb.MessageType
+		reject, announces bool
 	}
 	type place struct{ at, bytes int }
 	newest := map[class]place{}
 	for _, m := range msgs {
-		c, size := class{m.GetType(), m.GetReject()}, messageBytes(m)
+		announces := m.GetType() == raftpb.MsgHeartbeat && m.GetIndex() != 0 // it confirms no read round
+		c, size := class{m.GetType(), m.GetReject(), announces}, messageBytes(m)
 		if p, ok := newest[c]; ok && out[p.at].GetTerm() == m.GetTerm() && out[p.at].GetFrom() == m.GetFrom() {
 			if both := combine(out[p.at], m, p.bytes+size); both != nil {
 				out[p.at], newest[c] = both, place{p.at, p.bytes + size}

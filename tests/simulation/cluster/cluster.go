@@ -29,6 +29,7 @@ import (
 type Config struct {
 	Dir          string        // holds the data directories
 	Delay        time.Duration // from one host to another
+	PeerDelay    time.Duration // in addition, from one member to another
 	Sync         time.Duration // of a WAL
 	SegmentBytes int64         // of a WAL
 	TLS          bool          // for peers and clients
@@ -94,6 +95,10 @@ func (c *Cluster) NewMember() *Member {
 		panic("cluster: too many members")
 	}
 	name, addr := fmt.Sprint("m", c.members), memberAddr(c.members)
+	for other := 1; other < c.members; other++ {
+		c.Net.Impair(addr, memberAddr(other), simtcp.Fault{Delay: c.PeerDelay})
+		c.Net.Impair(memberAddr(other), addr, simtcp.Fault{Delay: c.PeerDelay})
+	}
 	return &Member{
 		Name: name, Addr: addr, Dir: filepath.Join(c.Dir, name), Disk: newDisk(c.Sync), cluster: c,
 		ClientURL: c.url(addr, 2379), PeerURL: c.url(addr, 2380),
