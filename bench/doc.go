@@ -14,7 +14,7 @@
 // Each has --help, and its method is in the comment of its package, such as go doc ./bench/compare/stalls.
 //
 //   - compare: compare/workloads.
-//   - compare faults, fleet, idle, latency, lifecycle, shapes, stalls, store and tracing: compare/NAME.
+//   - compare distance, faults, fleet, idle, latency, lifecycle, shapes, stalls, store and tracing: compare/NAME.
 //   - compare store --life: compare/store/life.
 //   - compare controlplane, compare lists and compare replay: compare/controlplane.
 //   - diagnoses and mailboxes: the package of that name.

@@ -56,10 +56,25 @@ func (m *Member) Applied(ctx context.Context, index uint64) error {
 // committed them. It needs no message on the leader, or under one that makes no announcements.
 func (m *Member) AwaitAnnounced(ctx context.Context) error {
 	for {
-		if index, known := m.replicate.Announced(); known {
-			return m.Applied(ctx, index)
+		changed := m.replicate.Changed()
+		index, known := m.replicate.Announced()
+		if !known {
+			if err := m.Barrier(ctx, nil); !errors.Is(err, propose.ErrLeaderChanged) {
+				return err
+			}
+			continue
 		}
-		if err := m.Barrier(ctx, nil); !errors.Is(err, propose.ErrLeaderChanged) {
+		term, cancel := context.WithCancel(ctx)
+		go func() {
+			defer cancel()
+			select {
+			case <-changed: // the next leader may replace those entries
+			case <-term.Done():
+			}
+		}()
+		err := m.Applied(term, index)
+		cancel()
+		if !errors.Is(err, context.Canceled) || ctx.Err() != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"sluice/bench/command"
 	"sluice/bench/command/host"
 	"sluice/bench/compare/controlplane"
+	"sluice/bench/compare/distance"
 	"sluice/bench/compare/faults"
 	"sluice/bench/compare/fleet"
 	"sluice/bench/compare/idle"
@@ -30,6 +31,7 @@ import (
 var commands = []host.Command{
 	{Name: "compare", Summary: "compare Sluice with etcd on every workload", Run: workloads.Run},
 	{Name: "compare controlplane", Summary: "check the apiserver workload against Kubernetes", Run: controlplane.Run},
+	{Name: "compare distance", Summary: "measure calls through members that are far apart", Run: distance.Run},
 	{Name: "compare faults", Summary: "measure what each fault costs", Run: faults.Run},
 	{Name: "compare fleet", Summary: "run the load of a Kubernetes cluster", Run: fleet.Run},
 	{Name: "compare idle", Summary: "measure idle members", Run: idle.Run},

@@ -15,6 +15,7 @@ import (
 func TestBadArgumentsAreNamed(t *testing.T) {
 	for args, want := range map[string]string{
 		"dance":                       `unknown command "compare dance": choose from compare, compare controlplane`,
+		"distance --only moon":        "unknown scenario",
 		"fleet --nodes many":          "invalid --nodes",
 		"fleet --etcd-start-nodes 10": "requires --nodes max",
 		"fleet --stop-nodes 10":       "requires --nodes max",

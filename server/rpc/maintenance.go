@@ -143,6 +143,21 @@ func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*p
 	}, nil
 }
 
+// catchUpForSnapshot waits for every acknowledged write. Without a leader, a snapshot saves what a survivor has left. So
+// it does on a leader whose followers store nothing, where a barrier would wait for them.
+func (s *maintenanceServer) catchUpForSnapshot(ctx context.Context) error {
+	stuck := func() bool { return s.m.Leader() == s.m.MemberID() && s.m.Uncommitted() != nil }
+	if s.m.HasConnectedLeader() && !stuck() {
+		if err := s.m.Barrier(ctx, nil); err == nil || s.m.HasConnectedLeader() && !stuck() {
+			return err
+		}
+	}
+	if stuck() {
+		return s.applied(ctx)
+	}
+	return nil
+}
+
 // Snapshot sends an image of the database, then its SHA-256. As it pins a state of the file, which grows
 // meanwhile and in the end waits for it, a client that stops reading loses its connection.
 //
@@ -156,11 +171,8 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 	if err := s.adminOr(ctx, s.cfg.BackupRole); err != nil {
 		return err
 	}
-	// A backup must have every acknowledged write. Without a leader, it saves what a survivor has left.
-	if s.m.HasConnectedLeader() {
-		if err := s.m.Barrier(ctx, nil); err != nil && s.m.HasConnectedLeader() {
-			return err
-		}
+	if err := s.catchUpForSnapshot(ctx); err != nil {
+		return err
 	}
 	version := s.m.Tables().StorageVersion
 	size, data, err := s.m.Snapshot(ctx)

@@ -100,6 +100,8 @@ type Member interface {
 	ActiveSince(id uint64) time.Time
 	// HasConnectedLeader reports whether this member leads or is connected to its leader.
 	HasConnectedLeader() bool
+	// Uncommitted is an error while entries have waited for their commit for longer than the request timeout.
+	Uncommitted() error
 
 	// Done is closed when the member begins to stop.
 	Done() <-chan struct{}

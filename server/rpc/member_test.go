@@ -379,6 +379,8 @@ func (m *testMember) ActiveSince(id uint64) time.Time {
 	return time.Time{}
 }
 
+func (*testMember) Uncommitted() error { return nil }
+
 func (m *testMember) HasConnectedLeader() bool { return !m.ActiveSince(m.Leader()).IsZero() }
 
 // testOut connects apply to the member.

@@ -26,7 +26,8 @@ const (
 // nearly all that the member has missed, and could exceed a quota that its peers are far from. So apply takes no
 // further batch until the compactions that it has passed are committed, which lets new records reuse their pages.
 //
-// Only missed entries and bursts count. A member that keeps up never waits, however long a compaction takes.
+// Only missed entries and bursts count. A member that keeps up waits only if an eighth of the room under the quota is
+// written within a second between two compactions.
 type backlog struct {
 	bytes   int64 // of missed entries, applied while a compaction was unfinished
 	burst   burst

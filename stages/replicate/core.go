@@ -101,6 +101,7 @@ type core struct {
 	round     uint64 // newest read round stepped
 
 	announced    uint64            // by this member, in the term that it leads; otherwise 0
+	quorumWait   int64             // the recent mean; see noteQuorumWait
 	announcement announcement      // by its leader
 	heldIndexes  []*raftpb.Message // responses to read requests; see holdIndex
 

@@ -28,9 +28,10 @@ const (
 	localHeartbeat = "announced"
 )
 
-// listener is what a leader knows about a follower that understands announcements.
+// listener is what a leader knows in order to decide on announcements to a follower.
 type listener struct {
 	until      int      // the tick up to which it gets them; each response with the leader's clock extends that
+	olderUntil int      // the same for a response without it, from etcd or an older release
 	window     int      // of the last measurement
 	roundTrips [2]int64 // the shortest in that window, and in the one before
 	announced  uint64
@@ -65,15 +66,22 @@ func (c *core) stampHeartbeat(m *raftpb.Message) {
 	}
 }
 
-// noteEcho takes the clock in a MsgHeartbeatResp of this leader's term.
+// noteEcho takes the clock in a MsgHeartbeatResp of this leader's term. A follower without a stream gets one request per
+// round trip, so announcements would hold up its heartbeats.
 func (c *core) noteEcho(l *listener, m *raftpb.Message) {
-	if m.GetRejectHint() == 0 {
+	switch until := c.ticks + c.set.ElectionTicks; {
+	case m.GetRejectHint() == 0:
+		l.until, l.olderUntil = 0, until
+	case c.honoursTerms != nil && !c.honoursTerms(m.GetFrom()):
 		l.until = 0
-		return
+	default:
+		l.measure(c.ticks, c.trails.now-int64(m.GetRejectHint()))
+		l.until, l.olderUntil = until, 0
 	}
-	l.measure(c.ticks, c.trails.now-int64(m.GetRejectHint()))
-	l.until = c.ticks + c.set.ElectionTicks
 }
+
+// noteQuorumWait takes the time from this leader's sync of some entries to their commit.
+func (c *core) noteQuorumWait(wait time.Duration) { c.quorumWait += (int64(wait) - c.quorumWait) / 8 }
 
 // listenerOf returns the record of a follower that gets announcements now, or nil.
 func (c *core) listenerOf(id uint64) *listener {
@@ -83,11 +91,13 @@ func (c *core) listenerOf(id uint64) *listener {
 	return nil
 }
 
-// announcingSaves reports whether an announcement saves enough. It saves the round trip to the nearest voter.
+// announcingSaves reports whether an announcement saves enough. It saves the round trip to the nearest voter, but reads
+// then wait for the commit, which takes longer than that if the followers' disks are slower than the leader's.
 func (c *core) announcingSaves() (saves bool) {
 	for _, id := range c.conf.GetVoters() {
 		if l := c.listenerOf(id); l != nil {
-			if min(l.roundTrips[0], l.roundTrips[1]) < roundTripMin {
+			roundTrip := min(l.roundTrips[0], l.roundTrips[1])
+			if roundTrip < roundTripMin || c.quorumWait > roundTrip*3/2 {
 				return false
 			}
 			saves = true
@@ -96,11 +106,22 @@ func (c *core) announcingSaves() (saves bool) {
 	return saves
 }
 
+// hasOlderMember reports whether etcd or an older release follows this leader. An older release lists a lease's keys as
+// soon as the leader has responded, and could miss a put that another follower has acknowledged.
+func (c *core) hasOlderMember() bool {
+	for _, s := range c.sentAppends {
+		if c.ticks < s.olderUntil {
+			return true
+		}
+	}
+	return false
+}
+
 // announce tells the other voters how far this leader has synced entries that it has not committed.
 func (c *core) announce() {
 	l, known := c.log, max(c.commit, c.announced)
 	if l.synced.index <= known || !c.standing.Leading || !c.announcingSaves() || !c.leadsSmallCluster() ||
-		c.confAfter > l.applied {
+		c.hasOlderMember() || c.confAfter > l.applied {
 		return
 	}
 	index := known

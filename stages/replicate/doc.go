@@ -88,7 +88,8 @@
 // Writes. After each sync, the leader announces its synced index. A follower commits up to the lower of that and its own
 // synced index, if that entry and the announcement are of its current term. The entry is then on a majority of disks in
 // its own term, and neither member has voted in a later term without it. So every later leader has it. The leader
-// announces only to followers that understand it, and only if the nearest of them is at least 1 ms away.
+// announces only while that saves time: no member runs an older program, the nearest voter is at least 1 ms away, and
+// commits follow the leader's sync within one and a half such round trips.
 //
 // A follower can thus acknowledge a write before the leader has committed it. Five rules keep that invisible:
 //
@@ -99,7 +100,7 @@
 //     has committed that. So its commit index covers every acknowledged grant, revocation, alarm and change of users.
 //  4. Nothing is announced while the leader's log has an unapplied membership change. Otherwise a follower could learn
 //     of its commit before that is durable on the leader.
-//  5. A put attaches a key to a lease, so whoever lists a lease's keys first waits for Announced, or for a read index.
+//  5. A put attaches a key to a lease, so LeaseTimeToLive with keys first waits for Announced, or for a read index.
 //
 // While no follower can sync, an announced entry stays uncommitted, and reads wait as writes do.
 //

@@ -23,8 +23,7 @@ type published struct {
 	last      atomic.Uint64
 	kept      atomic.Uint64 // first index in the past
 
-	announced         atomic.Uint64
-	leaderMayAnnounce atomic.Bool
+	announced atomic.Uint64 // math.MaxUint64 if only the leader knows it
 
 	extraTimeouts atomic.Int64 // by which the backoff exceeded one election timeout at the last tick
 	needsDisk     atomic.Bool  // at the last tick
@@ -41,8 +40,11 @@ func (p *published) init(c *core) {
 func (p *published) update(c *core) {
 	p.committed.Store(c.commit)
 	p.stored.Store(c.stored)
-	p.announced.Store(c.announced)
-	p.leaderMayAnnounce.Store(c.leaderMayAnnounce())
+	if c.leaderMayAnnounce() {
+		p.announced.Store(math.MaxUint64)
+	} else {
+		p.announced.Store(c.announced)
+	}
 	p.unsynced.Store(c.log.appliedUnsynced())
 	p.tick.Store(c.lastTick)
 	p.fresh.Store(!c.frozen && c.resigning == 0)
@@ -84,7 +86,8 @@ func (s *Stage) Committed() uint64 { return s.published.committed.Load() }
 // Announced returns the index up to which followers may have applied writes that the leader has not committed, or 0. Only
 // the leader knows it, unless it makes no announcements.
 func (s *Stage) Announced() (index uint64, known bool) {
-	return s.published.announced.Load(), !s.published.leaderMayAnnounce.Load()
+	index = s.published.announced.Load()
+	return index, index != math.MaxUint64
 }
 
 // UnsyncedBytes returns the size of the entries that are applied but not yet synced to this member's WAL.

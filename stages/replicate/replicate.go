@@ -479,6 +479,7 @@ func (s *Stage) measure(now int64) {
 	}
 	s.waits = s.awaited.committed(c.commit, now, s.waits[:0])
 	for _, w := range s.waits {
+		c.noteQuorumWait(w.quorum)
 		s.cfg.Metrics.Quorum.Observe(w.quorum.Seconds())
 		s.cfg.Metrics.Commit.Observe(w.commit.Seconds())
 	}

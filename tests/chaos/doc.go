@@ -10,7 +10,7 @@
 //
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h
 //	go test ./tests/chaos -run TestFaults -programs etcd,etcd,etcd
-//	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h
+//	go test ./tests/chaos -run 'PausesAndDelays|ThroughRollbacks' -rounds 30 -seed 0 -timeout 1h
 //	go test ./tests/chaos -run LeasesEndOnTime -lease-rounds 200 -seed 0 -timeout 1h
 //	go test ./tests/chaos -run LockHasOneHolder -v -acquisitions 100000 -seed 0 -timeout 1h
 //	go test ./tests/chaos -run RevokedMeansRevoked -v -revocation-rounds 80 -seed 0 -timeout 1h

@@ -22,7 +22,8 @@
 //
 // # The promises
 //
-//   - Calls are linearizable and durable (registers_test.go, with tests/testkit/history).
+//   - Calls are linearizable and durable (registers_test.go, with tests/testkit/history). A call about a lease sees
+//     what another member has acknowledged (dependent_test.go).
 //   - A healthy quorum serves. Each of its members completes a call at least once in six election timeouts. It
 //     gets 15 s more while the leader is slow or partly connected. NOSPACE is not raised while most voters have room
 //     (referee_test.go).
@@ -57,6 +58,6 @@
 // A killed process can still finish an upload to the archive, or a backup.
 //
 // A member that is cut off from a leader which the others still reach need not serve. Service under a slow leader is
-// not checked if the operator has chosen that leader, or after an earlier handover. Package scenarios has the
-// situations that are written by hand.
+// not checked after an earlier handover. Package scenarios has the situations that are written by hand, such as that
+// broken link.
 package simulation

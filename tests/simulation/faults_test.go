@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -193,8 +194,17 @@ func linkFault(name string, draw func(dice) simtcp.Fault) fault {
 	}}
 }
 
-// narrowUplink limits what a member can send to each of its peers.
+// breakLink cuts the link between the leader and one member.
+func breakLink(s *sim, d dice, n *node) (string, func()) {
+	s.locked(func() { n = cmp.Or(s.health.leader, n) })
+	other := pick(d, slices.DeleteFunc(s.all(), func(x *node) bool { return x == n })...)
+	direction, heal := s.impair(d, simtcp.Fault{Cut: true}, n.Addr, []*node{other})
+	return fmt.Sprintf("%s has a cut %s %s", n, direction, other), join(heal, s.slow(n), s.exempt(other))
+}
+
+// narrowUplink limits what the leader can send to each of its peers.
 func narrowUplink(s *sim, d dice, n *node) (string, func()) {
+	s.locked(func() { n = cmp.Or(s.health.leader, n) })
 	f, ends := simtcp.Fault{BytesPerSecond: scale(d, 10<<10, 200<<10)}, []func(){s.slow(n)}
 	for _, other := range s.all() {
 		if other != n {

@@ -74,7 +74,7 @@ func mutants() []mutant {
 		}},
 	}, {
 		name: "a lease's keys do not wait for announced puts", breaks: linearizable, seed: 1,
-		changes: []mutation.Change{{File: "runtime/facade.go", Old: "m.Applied(ctx, index)\n\t\t}", New: "m.Applied(ctx, index*0)\n}"}},
+		changes: []mutation.Change{{File: "runtime/facade.go", Old: "m.Applied(term, index)", New: "m.Applied(term, index*0)"}},
 	}, {
 		name: "the changes of leases are announced", breaks: linearizable, seed: 1,
 		changes: []mutation.Change{{

@@ -97,18 +97,19 @@ func drawWorld(seed uint64) *world {
 	w.drawClients(newDice(seed, "clients"))
 	w.drawSettings(newDice(seed, "settings"))
 	if d := newDice(seed, "links"); d.chance(0.08) {
-		w.narrowLinks(d)
+		w.focusOnLinks(d)
 	}
 	w.nearClients = w.delay > delayMin && newDice(seed, "distance").chance(0.5)
 	return w
 }
 
-// narrowLinks makes the load exceed what the links carry. Independent draws seldom do: it takes a heavy load, a long
-// fault of the right link, and no other trouble meanwhile.
-func (w *world) narrowLinks(d dice) {
+// focusOnLinks gives a world long faults of the leader's links under a heavy load, and no other trouble. Independent
+// draws seldom do.
+func (w *world) focusOnLinks(d dice) {
 	w.voters, w.bulk = max(w.voters, 3), cmp.Or(w.bulk, drawBulkLoad(d).withoutQuota())
-	w.faults = append(faultsNamed("reset"), fault{"narrow uplink", narrowUplink})
-	w.faultLoops, w.troubleMax = 1, 15*time.Second
+	narrow := fault{"narrow uplink", narrowUplink}
+	w.faults = append(faultsNamed("reset"), pick(d, narrow, narrow, fault{"broken link", breakLink}))
+	w.tasks, w.crashLoops, w.faultLoops, w.troubleMax, w.gapMax = nil, false, 1, 20*time.Second, 3*time.Second
 	w.flags = append(w.flags, "--snapshot-count=20", "--snapshot-catchup-entries=5")
 }
 

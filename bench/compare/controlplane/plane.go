@@ -82,6 +82,25 @@ func withPlane(
 	return use(ctx, p)
 }
 
+// Sender sends a request to an API server, and discards the response.
+type Sender func(ctx context.Context, method, path, body string) error
+
+// WithAPIServer calls use while a kube-apiserver runs on one member without TLS. Its keys are below dir.
+func WithAPIServer(ctx context.Context, dir string, member *process.Daemon, use func(Sender) error) error {
+	if err := findKubernetes(kubernetesDir()); err != nil {
+		return err
+	}
+	api, err := process.NewAPIServer(filepath.Join(kubernetesDir(), "kube-apiserver"), dir, member)
+	if err != nil {
+		return err
+	}
+	defer api.Kill()
+	if err := api.Start(ctx); err != nil {
+		return err
+	}
+	return use((&plane{api: api}).send)
+}
+
 // spawn runs a task in the background. Its error ends the run.
 func (p *plane) spawn(task func() error) {
 	p.tasks.Go(func() {

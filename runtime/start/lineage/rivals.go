@@ -107,7 +107,7 @@ func (k *Keeper) ExplainContradiction(ctx context.Context) error {
 	table := k.refresh()
 	var others []string
 	for _, m := range table.Voters() {
-		if r := k.rivals[m.ID]; !r.met.IsZero() {
+		if r := k.rivals[m.ID]; !r.met.IsZero() && !r.First {
 			others = append(others, r.describe(m.ID, table))
 		}
 	}

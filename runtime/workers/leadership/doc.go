@@ -17,7 +17,8 @@
 //  3. If two surveys in a row show a much faster voter with room for the load, the leader transfers to it.
 //
 // A voter that does not respond to the leader, while another one hears it, is a hint too. A voter that reaches more
-// voters than the leader is then better, whatever its speed. One that reaches fewer never is (reach.go).
+// voters than the leader is then better, whatever its speed, and no pause delays that move. One that reaches fewer
+// never is (reach.go).
 //
 // A transfer waits until the successor has the whole log, which never happens if the leader's link cannot carry it. So a
 // leader whose entries need half an election timeout to commit resigns instead: the followers ignore it, and elect one

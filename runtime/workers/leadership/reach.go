@@ -1,10 +1,13 @@
 package leadership
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"sluice/runtime/workers/announce"
+	"sluice/stages/replicate/peer"
 )
 
 // lostDelay is the mean round trip from which a link counts as down. A ping that fails counts as pingTimeout.
@@ -37,16 +40,16 @@ func (c *Controller) cutOffVoters() (ids []uint64) {
 // reach counts the other voters that id is connected to. One that nobody can ping, such as an etcd member, counts for a
 // follower as it does for the leader.
 func (s survey) reach(id uint64) (voters int) {
-	for _, peer := range s.voters {
-		_, reported := s.reports[peer]
-		delay, pinged := s.reports[id].Delays[peer]
+	for _, other := range s.voters {
+		_, reported := s.reports[other]
+		delay, pinged := s.reports[id].Delays[other]
 		switch {
-		case peer == id:
-		case id == s.leader || !pinged && !reported && peer != s.leader:
-			if !slices.Contains(s.down, peer) && !slices.Contains(s.cutOff, peer) {
+		case other == id:
+		case id == s.leader || !pinged && !reported && other != s.leader:
+			if !slices.Contains(s.down, other) && !slices.Contains(s.cutOff, other) {
 				voters++
 			}
-		case peer == s.leader || pinged && delay < lostDelay: // its report has arrived, however slow that link is
+		case other == s.leader || pinged && delay < lostDelay: // its report has arrived, however slow that link is
 			voters++
 		}
 	}
@@ -57,4 +60,17 @@ func (s survey) reach(id uint64) (voters int) {
 func (s survey) reachesMore(id uint64) bool {
 	_, reported := s.reports[id]
 	return reported && s.reach(id) > s.reach(s.leader)
+}
+
+// reachingMore returns the fit voters that reach more voters than the leader.
+func (s survey) reachingMore() []uint64 {
+	return slices.DeleteFunc(slices.Clone(s.fit), func(id uint64) bool { return !s.reachesMore(id) })
+}
+
+// answersPing reports whether a voter that seems cut off can be reached. Its status may only have waited for a volume.
+func (c *Controller) answersPing(ctx context.Context, id uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	_, err := c.cfg.Network.Call(ctx, id, callPing, nil)
+	return err == nil || errors.Is(err, peer.ErrCall)
 }

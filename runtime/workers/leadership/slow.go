@@ -58,7 +58,7 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 	}
 	for stillLeads() {
 		if !c.hasRivals() { // a hint would be of no use, and its random timer would wake an idle process
-			core.previous = nil
+			core.previous, core.cutOff = nil, false
 			sleep.For(ctx, periodic.OnGrid(hintGapMax))
 			continue
 		}
@@ -66,7 +66,8 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 		if core.previous == nil {
 			hint = c.awaitHint(ctx)
 		}
-		if !stillLeads() || !c.hasRivals() || !core.wantsSurvey(time.Since(began), hint) {
+		linkDown := core.suspectsLink(time.Since(began), len(c.cutOffVoters()) > 0)
+		if !stillLeads() || !c.hasRivals() || !core.wantsSurvey(time.Since(began), hint) && !linkDown {
 			core.previous = nil
 			continue
 		}
@@ -81,14 +82,11 @@ func (c *Controller) lead(ctx context.Context, term uint64) {
 }
 
 // awaitHint sleeps, and returns a sample of this member's delay that costs no message: how late it woke up, how
-// soon a quorum responded to the latest poll of the statuses, its backlog, or the silence of a voter that others hear.
+// soon a quorum responded to the latest poll of the statuses, or its backlog.
 func (c *Controller) awaitHint(ctx context.Context) time.Duration {
 	due := time.Now().Add(rand.N(hintGapMax))
 	sleep.For(ctx, time.Until(due))
 	late := time.Since(due)
-	if len(c.cutOffVoters()) > 0 {
-		return max(late, 2*c.env.Election) // more than the hint of a voter that is merely down
-	}
 	var polls []time.Duration
 	for _, v := range c.otherVoters() {
 		status, ok := c.cfg.Board.Peer(v.ID)
@@ -123,8 +121,7 @@ func (c *Controller) hasRivals() bool {
 // survey has the other voters measure their delays, and measures this member's load meanwhile.
 func (c *Controller) survey(ctx context.Context) survey {
 	others, before, began := c.otherVoters(), c.cfg.Usage(), time.Now()
-	cutOff := c.cutOffVoters()
-	reports := c.collectReports(ctx, others, cutOff)
+	reports, cutOff := c.collectReports(ctx, others)
 	s := survey{
 		leader: c.env.ID, voters: []uint64{c.env.ID}, reports: map[uint64]report{}, cutOff: cutOff,
 		load: c.cfg.Usage().loadSince(before, time.Since(began)), handover: c.latestHandover(),
@@ -145,12 +142,14 @@ func (c *Controller) survey(ctx context.Context) survey {
 
 // collectReports returns nil for a voter that does not report. Under a backlog, writes are about to time out. It
 // then asks for a brief measurement, and waits only for a quorum, or until a sound link would have brought every report:
-// an overloaded link can hold up a call for seconds. It is as brief while a voter is cut off, and does not call that one.
-func (c *Controller) collectReports(ctx context.Context, others []members.Member, cutOff []uint64) []*report {
+// an overloaded link can hold up a call for seconds. It is as brief while a voter seems cut off, and returns those that
+// do not answer a ping either.
+func (c *Controller) collectReports(ctx context.Context, others []members.Member) (_ []*report, cutOff []uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var request []byte
-	if c.currentBacklog() > 0 || len(cutOff) > 0 {
+	suspects := c.cutOffVoters()
+	if c.currentBacklog() > 0 || len(suspects) > 0 {
 		request = []byte(measureBriefly)
 	}
 	overdue := time.AfterFunc(measureLength(request)+3*pingTimeout/2, func() {
@@ -160,8 +159,10 @@ func (c *Controller) collectReports(ctx context.Context, others []members.Member
 	})
 	defer overdue.Stop()
 	var arrived atomic.Int64
-	return peercall.FanOut(ctx, others, measureFor+3*pingTimeout, func(ctx context.Context, v members.Member) *report {
-		if slices.Contains(cutOff, v.ID) {
+	unanswered := make(chan uint64, len(suspects))
+	reports := peercall.FanOut(ctx, others, measureFor+3*pingTimeout, func(ctx context.Context, v members.Member) *report {
+		if slices.Contains(suspects, v.ID) && !c.answersPing(ctx, v.ID) {
+			unanswered <- v.ID
 			return nil
 		}
 		var r report
@@ -174,6 +175,10 @@ func (c *Controller) collectReports(ctx context.Context, others []members.Member
 		}
 		return &r
 	})
+	for len(unanswered) > 0 {
+		cutOff = append(cutOff, <-unanswered)
+	}
+	return reports, cutOff
 }
 
 // fitSuccessors returns the voters that have caught up and are healthy. There is none while a member catches up from

@@ -24,6 +24,8 @@ const (
 	// The pause after a handover grows by handoverPauseGrowth, for as long as each is followed by another.
 	handoverPauseMin, handoverPauseMax = 30 * time.Second, 8 * time.Hour
 	handoverPauseGrowth                = 4
+	// linkPauseMin follows a handover for a broken link, so that leadership does not return whenever the link does.
+	linkPauseMin = 8 * time.Minute
 	// choiceLasts is how long a leader that a client has chosen may stay although it is slow.
 	choiceLasts = handoverPauseMin
 
@@ -168,6 +170,7 @@ type slowCore struct {
 	chosenUntil time.Duration // by a client
 	accepted    time.Duration // the quorum delay with which it was chosen; 0 until that is known
 
+	cutOff   bool    // a voter was at the last hint
 	previous *survey // it found a better voter, which the next survey must confirm
 
 	hint, pause, next time.Duration // a recent high hint that began a survey, the pause after the latest, and its end
@@ -175,6 +178,15 @@ type slowCore struct {
 
 // choose notes that a client has made this member the leader.
 func (c *slowCore) choose(now time.Duration) { *c = slowCore{chosenUntil: now + choiceLasts} }
+
+// suspectsLink takes the other hint, that some voter is cut off, and reports whether a survey is due for that.
+func (c *slowCore) suspectsLink(now time.Duration, cutOff bool) bool {
+	if cutOff && !c.cutOff {
+		c.pause, c.next = 0, 0
+	}
+	c.cutOff = cutOff
+	return cutOff && now >= c.next
+}
 
 // wantsSurvey takes a hint, which is a single sample of the leader's delay.
 func (c *slowCore) wantsSurvey(now, hint time.Duration) bool {
@@ -206,9 +218,11 @@ func (c *slowCore) step(now time.Duration, s survey) (move, bool) {
 	if chosen && c.accepted == 0 && ours < unreachable {
 		c.accepted = ours
 	}
-	tolerated := chosen && (c.accepted == 0 || ours < worseBy*c.accepted+savingMin) &&
-		!slices.ContainsFunc(s.fit, s.reachesMore)
+	tolerated := chosen && (c.accepted == 0 || ours < worseBy*c.accepted+savingMin)
 	pause, allowed := s.nextPause()
+	if reaching := s.reachingMore(); len(reaching) > 0 { // some clients fail meanwhile, so nothing delays this move
+		s.fit, pause, allowed, tolerated = reaching, max(pause, linkPauseMin), true, false
+	}
 	if previous == nil && allowed && !tolerated && slices.ContainsFunc(s.fit, s.better) {
 		c.previous = &s
 		return move{}, false

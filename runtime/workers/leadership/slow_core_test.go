@@ -238,6 +238,7 @@ func TestAVoterThatReachesMoreVotersLeads(t *testing.T) {
 		"beside etcd":                    {cutOff(surveyOf(ms, ms, ms, ms, ms), 2).withEtcd(4, 5), 3},
 		"no return to a faster voter":    {surveyOf(100*ms, ms, ms, ms, ms).with(loses(5), 2, 3, 4).withFit(2, 3, 4), 0},
 	} {
+		c.s.handover = handover{Age: time.Second, Pause: time.Hour * time.Duration(len(c.s.cutOff))} // and any pause
 		var core slowCore
 		core.choose(0)
 		core.step(choiceLasts*time.Duration(1-len(c.s.cutOff)), c.s) // a broken link ends a choice early

@@ -190,7 +190,7 @@ func (c *cluster) describeNetwork(d *diagnosis, s suspect) {
 		d.cure = fmt.Sprintf("Make %s the leader: it receives %s of the requests, and has to ask %s for each.",
 			busiest.Name, percent(n/c.requests.Count), leader.Name)
 		d.moveFrom, d.moveTo = leader.ClientURL, busiest.ID
-		if trips == 1 {
+		if trips == 1 && !busiest.Etcd {
 			d.note("That shortens calls about leases. Puts and gets gain only if %s is nearer to another voter than to %s.",
 				busiest.Name, leader.Name)
 		}

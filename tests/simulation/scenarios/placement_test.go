@@ -18,6 +18,14 @@ func (s *scene) awaitPut(m *member, limit time.Duration) time.Duration {
 	return time.Since(began)
 }
 
+// moveAway adds 50 ms to the round trips between m and its peers.
+func (s *scene) moveAway(m *member) {
+	for _, other := range s.members {
+		s.net.Impair(m.Addr, other.Addr, simtcp.Fault{Delay: 25 * time.Millisecond})
+		s.net.Impair(other.Addr, m.Addr, simtcp.Fault{Delay: 25 * time.Millisecond})
+	}
+}
+
 func TestTheVoterThatReachesBothEndsOfABrokenLinkLeads(t *testing.T) {
 	for name, c := range map[string]struct {
 		members int
@@ -27,13 +35,18 @@ func TestTheVoterThatReachesBothEndsOfABrokenLinkLeads(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			longUnless(t, name, "three")
 			bubble.Test(t, func(t *testing.T) {
-				scene := startScene(t, farPlan(c.members))
+				plan := quietPlan()
+				plan.members = c.members
+				scene := startScene(t, plan)
 				time.Sleep(5 * time.Second)
 				if c.chosen {
 					scene.moveLeader()
 				}
 				members := scene.leaderFirst()
 				leader, cutOff := members[0], members[1]
+				for _, m := range members[2:] { // so either end of the link would be the faster leader
+					scene.moveAway(m)
+				}
 				term := scene.status(leader).RaftTerm
 				cut := func() {
 					scene.cuts = append(scene.cuts, scene.net.Impair(leader.Addr, cutOff.Addr, simtcp.Fault{Hold: true}))
@@ -41,15 +54,16 @@ func TestTheVoterThatReachesBothEndsOfABrokenLinkLeads(t *testing.T) {
 						scene.cuts = append(scene.cuts, scene.net.Impair(cutOff.Addr, leader.Addr, simtcp.Fault{Cut: true}))
 					}
 				}
-				cut()
-				if took := scene.awaitPut(cutOff, time.Minute); took > 10*time.Second {
-					t.Errorf("the member behind the broken link serves again after %v", took)
-				}
 				for range 5 {
-					scene.heal()
-					time.Sleep(8 * time.Second)
 					cut()
-					time.Sleep(12 * time.Second)
+					for _, m := range []*member{cutOff, leader} {
+						if took := scene.awaitPut(m, time.Minute); took > 10*time.Second {
+							t.Errorf("%s serves again after %v", m.Name, took)
+						}
+					}
+					time.Sleep(5 * time.Second)
+					scene.heal()
+					time.Sleep(20 * time.Second)
 				}
 				if now := scene.status(cutOff).RaftTerm; now != term+1 {
 					t.Errorf("leadership has moved %d times while the link went down and up", now-term)
@@ -85,10 +99,7 @@ func TestTheChoiceOfADistantLeaderExpires(t *testing.T) {
 		scene := startScene(t, quietPlan())
 		time.Sleep(5 * time.Second)
 		distant := scene.follower()
-		for _, other := range scene.members {
-			scene.net.Impair(distant.Addr, other.Addr, simtcp.Fault{Delay: 25 * time.Millisecond})
-			scene.net.Impair(other.Addr, distant.Addr, simtcp.Fault{Delay: 25 * time.Millisecond})
-		}
+		scene.moveAway(distant)
 		scene.moveLeader()
 		time.Sleep(25 * time.Second)
 		if scene.leader() != distant {

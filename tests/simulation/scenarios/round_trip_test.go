@@ -2,6 +2,8 @@ package scenarios
 
 import (
 	"context"
+	"errors"
+	"io"
 	"slices"
 	"sync"
 	"testing"
@@ -98,6 +100,58 @@ func TestRoundTripsOfCalls(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A read that covered announced entries would wait for the followers' disks.
+func TestReadsDoNotWaitForFollowersWithSlowerDisks(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := farPlan(3)
+		p.delay = time.Millisecond
+		scene := startScene(t, p)
+		members := scene.leaderFirst()
+		for _, m := range members[1:] {
+			m.Disk.SetLatency(20 * time.Millisecond)
+		}
+		writer := scene.client(members[0])
+		ctx, stop := context.WithCancel(t.Context())
+		var writes sync.WaitGroup
+		writes.Go(func() {
+			for errOf(writer.Put(ctx, "k", "")) == nil {
+			}
+		})
+		time.Sleep(time.Second)
+		for _, m := range members {
+			client := scene.client(m)
+			for range 10 {
+				began := time.Now()
+				testkit.Check(t, errOf(client.Get(ctx, "k")))
+				if took := time.Since(began); took > 4*p.delay {
+					t.Errorf("a get through %s takes %v", m.Name, took)
+				}
+			}
+		}
+		stop()
+		writes.Wait()
+	})
+}
+
+func TestALeaderWhoseFollowersStoreNothingGivesASnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		scene := startScene(t, farPlan(3))
+		time.Sleep(3 * time.Second)
+		members := scene.leaderFirst()
+		defer members[1].Disk.Stall()()
+		defer members[2].Disk.Stall()()
+		leader := scene.client(members[0])
+		for _, call := range []clientv3.Op{clientv3.OpPut("k", ""), clientv3.OpGet("k")} {
+			if errOf(leader.Do(testkit.Timeout(t, time.Second), call)) == nil {
+				t.Fatal("a call has not waited for the followers")
+			}
+		}
+		snapshot, err := leader.Snapshot(wait.Context(t))
+		testkit.Check(t, err)
+		testkit.Check(t, errors.Join(errOf(io.Copy(io.Discard, snapshot)), snapshot.Close()))
+	})
 }
 
 // The follower commits a put by itself and dies, and the leader needs its acknowledgement to commit anything more.
