@@ -193,12 +193,16 @@ func (u *user) write(ctx context.Context, value string) error {
 	})
 }
 
-// watch ignores the cancellation of a watcher that it has had, as Patroni does, and waits for its stream to end.
+// watch ignores the cancellation of a watcher that it has had, as Patroni does, and waits for its stream to end. A
+// compaction is the exception: as in etcd, its cancellation leaves the stream open.
 func (u *user) watch(ctx context.Context, c conn) {
 	done := func() {}
 	defer func() { done() }()
 	err := watch(ctx, c, &pb.WatchCreateRequest{Key: []byte(u.key())}, func(r *pb.WatchResponse) error {
-		if r.Created && r.Canceled {
+		if r.CompactRevision != 0 {
+			u.sim.note("a compaction has overtaken a watch of %s", u.name)
+		}
+		if r.Created && r.Canceled || r.CompactRevision != 0 {
 			return errCanceled
 		}
 		if r.Created {
