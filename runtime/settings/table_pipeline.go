@@ -78,7 +78,7 @@ var operationSpecs = []Spec{
 	},
 	{
 		Name: "slow-leader-handover", Type: Bool, Default: "true",
-		Help: "As the leader, transfer leadership to a voter that hears from a quorum at least four times sooner.",
+		Help: "As the leader, transfer leadership to a voter that reaches more voters, or a quorum four times sooner.",
 	},
 	{
 		Name: "volume-reserve-bytes", Type: Bytes,

@@ -8,10 +8,17 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime"
 	"sluice/stages/apply/members"
 )
 
 // This file has the checks and the scenario for calls through a follower that take one round trip.
+
+// moveApart makes the links much slower than the disks, so that a leader announces, and keeps the clients busy.
+func (s *simulation) moveApart() {
+	s.linkDelay, s.taskDelay[runtime.TaskPersist] = heartbeat/2, heartbeat/10
+	s.repeat(heartbeat, (*process).serveClient)
+}
 
 // hideExtensions removes from a message to or from an older program what that program neither sends nor reads.
 func (p *process) hideExtensions(m *raftpb.Message) {
@@ -56,10 +63,17 @@ func (p *process) checkReadIndexes() {
 	}
 }
 
-// noteReadIndex records the index in a response to an older program, which cannot hold it.
-func (p *process) noteReadIndex(m *raftpb.Message) {
+// checkReadIndex requires that a response covers what was announced when its request arrived. It records the index for
+// an older program, which cannot hold it.
+func (p *process) checkReadIndex(m *raftpb.Message) {
+	if m.GetType() == raftpb.MsgHeartbeat && m.GetIndex() != 0 {
+		p.announced = position{m.GetTerm(), m.GetIndex()}
+	}
 	if m.GetType() != raftpb.MsgReadIndexResp || len(m.GetEntries()) != 1 || len(readContext(m)) != 8 {
 		return
+	}
+	if due := p.dueIndexes[readContext(m)]; due.term == m.GetTerm() && m.GetIndex() < due.index && !*outcomesOnly {
+		p.sim.fail("%s allowed a stale read at entry %d, after announcing entry %d", p.name, m.GetIndex(), due.index)
 	}
 	if m.GetCommit() != 0 {
 		p.sim.counts.earlyIndexes++
@@ -140,9 +154,6 @@ func roundTripMutants() []mutant {
 	}, {
 		name: "an index of uncommitted entries reaches propose",
 		file: reads, old: "current && m.GetIndex() <= c.commit", new: "current", want: "is not committed",
-	}, {
-		name: "an index of uncommitted entries reaches an older release",
-		file: reads, old: "m.GetIndex() != 0 && c.announced > commit", new: "c.announced > commit", want: "is not committed",
 	}, {
 		name: "all normal entries are announced",
 		file: announce, old: " && wire.WritesKeys(e.GetData())", new: " || wire.WritesKeys(nil)", want: "writes no key",

@@ -200,7 +200,7 @@ func (p *process) checkMessage(m *raftpb.Message) {
 		p.checkReadContext(m)
 		p.sim.olderReads[readContext(m)] = m.GetIndex() == 0
 	}
-	p.noteReadIndex(m)
+	p.checkReadIndex(m)
 	if m.GetType() == raftpb.MsgAppResp {
 		p.checkRejection(m)
 	}

@@ -50,6 +50,8 @@ type process struct {
 	stalled     [tasks]time.Duration // until when a task cannot run
 	applied     uint64
 	readIndex   uint64                   // the highest that it has given to propose or to an older program
+	announced   position                 // by it, as a leader
+	dueIndexes  map[string]position      // by read-index context: what it had announced when that request arrived
 	database    position                 // the last entry in its file
 	matched     position                 // the highest index that it has acknowledged, with the leader's term
 	unsyncedMax int64                    // --raft-unsynced-bytes
@@ -69,7 +71,7 @@ type process struct {
 func newProcess(m *member) *process {
 	return &process{
 		member: m, heard: map[uint64]time.Duration{}, stored: map[uint64]uint64{}, contexts: map[string]int{},
-		unsyncedMax: m.sim.unsyncedBytes(), traffic: map[uint64]*traffic{},
+		unsyncedMax: m.sim.unsyncedBytes(), traffic: map[uint64]*traffic{}, dueIndexes: map[string]position{},
 		program: pick(m.sim.rng, m.sim.programs...), streams: map[*member]*process{},
 	}
 }

@@ -152,6 +152,9 @@ func (p *process) receive(encoded []byte) error {
 	p.hideExtensions(m)
 	if t := m.GetType(); t == raftpb.MsgReadIndex {
 		p.contexts[readContext(m)]--
+		if _, duplicate := p.dueIndexes[readContext(m)]; !duplicate {
+			p.dueIndexes[readContext(m)] = p.announced
+		}
 	} else if t == raftpb.MsgHeartbeatResp || t == raftpb.MsgAppResp {
 		p.unread = append(p.unread, m.GetFrom())
 		if t == raftpb.MsgAppResp && !m.GetReject() {

@@ -43,9 +43,7 @@ func newRunner(t *testing.T) *runner {
 func (r *runner) run(seed uint64) (traceHash uint64, err error) {
 	return r.runWith(seed, func(s *simulation) error {
 		s.base.PeerBytes, s.base.ApplyBytes = backlogBytes(seed), 4*backlogBytes(seed)
-		if seed%3 == 0 { // followers then commit many entries before their leader
-			s.linkDelay = heartbeat / 4
-		}
+		s.distant = seed%3 == 0
 		s.requireReadableLogs()
 		return s.run()
 	})

@@ -43,6 +43,7 @@ type simulation struct {
 	valueBytesMax int
 	origins       []origin // of membership changes
 	programs      []program
+	distant       bool // followers commit many entries before their leader
 	refusing      bool // the machine of a crashed member stays up: it closes the connections, and refuses new ones
 	tight         bool // the volumes have room for the log, but not for a second copy of the database
 
@@ -80,6 +81,9 @@ func (s *simulation) run() (err error) {
 	defer s.finish(&err)
 	s.draw()
 	s.drawReaders()
+	if s.distant {
+		s.moveApart()
+	}
 	for _, m := range s.members {
 		m.start()
 	}
