@@ -119,7 +119,7 @@ func TestTraceAcrossMembers(t *testing.T) {
 		tracer.Finish(&read)
 		time.Sleep(2 * time.Second)
 		names = fmt.Sprint(all.names(t))
-		for _, want := range []string{"barrier", "round", "quorum", "heartbeat heartbeat"} {
+		for _, want := range []string{"barrier", "round", "leader"} {
 			if !strings.Contains(names, want) {
 				t.Errorf("no %s among %s, leader m%d", want, names, leader+1)
 			}

@@ -86,19 +86,21 @@ func TestTrailsOfAWrite(t *testing.T) {
 			} else {
 				s.then("in the leader's log", taken.In, way)
 			}
-			s.then("committed", committed.Out, 2*way)
+			if n == l { // a follower commits by itself
+				s.then("committed", committed.Out, 2*way)
+			}
 			s.then("applied", stamp(t, "apply", m.meters.trails.Apply, trip.Index, 0).In, 0)
 			s.then("done", trip.Done, 0)
 			s.then("ended", trip.Ended, 0)
 			for i, x := range c.members {
-				c.checkWrite(i, l, x, &trip, taken, committed, way)
+				c.checkWrite(i, l, x, &trip, taken, way)
 			}
 		}
 	})
 }
 
 // checkWrite checks what the trails of one member say of a write.
-func (c *cluster) checkWrite(i, l int, m *Member, trip *tracing.Trip, taken, committed tracing.Stamp, way time.Duration) {
+func (c *cluster) checkWrite(i, l int, m *Member, trip *tracing.Trip, taken tracing.Stamp, way time.Duration) {
 	c.t.Helper()
 	trails, from, apart := m.meters.trails, c.members[l].MemberID(), way
 	if i == l {
@@ -113,7 +115,7 @@ func (c *cluster) checkWrite(i, l int, m *Member, trip *tracing.Trip, taken, com
 		return st
 	}
 	appended, persisted := at("append", trails.Append, from), at("persist", trails.Persist, 0)
-	commit, applied := at("commit", trails.Commit, 0), at("apply", trails.Apply, 0)
+	commit, applied := at("commit", trails.Commit, from), at("apply", trails.Apply, 0)
 	s := &story{t: c.t, about: fmt.Sprintf("member %d, leader %d", i, l)}
 	s.then("in the leader's log", taken.In, 0)
 	s.then("in the log", appended.In, apart)
@@ -130,7 +132,7 @@ func (c *cluster) checkWrite(i, l int, m *Member, trip *tracing.Trip, taken, com
 		}
 	}
 	s = &story{t: c.t, about: s.about}
-	s.then("committed", committed.Out, 0)
+	s.then("durable on the leader", stamp(c.t, "the leader's sync", c.members[l].meters.trails.Persist, trip.Index, 0).Out, 0)
 	s.then("known to be committed", commit.Out, apart)
 	s.then("at apply", applied.In, 0)
 	if applied.In < persisted.Out {
@@ -160,7 +162,7 @@ func TestTrailsOfARead(t *testing.T) {
 			if n != l {
 				there := stamp(t, "the leader's round", c.members[l].meters.trails.Round, trip.Round, m.MemberID())
 				s.then("asked of the leader", there.In, way)
-				s.then("confirmed by a quorum", there.Out, 2*way)
+				s.then("confirmed by the leader", there.Out, 0)
 				s.then("confirmed here", own.Out, way)
 			} else {
 				s.then("confirmed by a quorum", own.Out, 2*way)

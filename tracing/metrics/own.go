@@ -54,7 +54,7 @@ func newOwn(b builder) *Own {
 		HistoryLooks: b.counter("sluice_history_looks_total",
 			"Times that this member has collected all members' figures for the incident history."),
 		StepDowns: b.counterVec("sluice_leader_step_downs_total",
-			"Times that this member gave up leadership by itself: because it was slow or fenced, or for its disk or space.",
+			"Times that this member gave up leadership by itself: because it was slow or fenced, or for its disk, space or link.",
 			"reason"),
 		ProposalsRepeated: b.counter("sluice_proposals_repeated_total",
 			"Requests proposed again because their leader's term ended without them."),

@@ -36,6 +36,7 @@ func TestAReturningMemberDoesNotStretchTheTracesOfItsAbsence(t *testing.T) {
 				}
 				back := leave(c, absent)
 				put("away")
+				wait.Advance(10 * tracedDelay) // the leader commits the last put after the follower
 				back()
 				put("back")
 				wait.Advance(10 * time.Second)

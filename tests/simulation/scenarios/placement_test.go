@@ -7,6 +7,7 @@ import (
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/simtcp"
+	"sluice/tests/testkit/wait"
 )
 
 // awaitPut returns how long it takes until a put through m succeeds.
@@ -38,7 +39,7 @@ func TestTheVoterThatReachesBothEndsOfABrokenLinkLeads(t *testing.T) {
 				plan := quietPlan()
 				plan.members = c.members
 				scene := startScene(t, plan)
-				time.Sleep(5 * time.Second)
+				wait.Advance(5 * time.Second)
 				if c.chosen {
 					scene.moveLeader()
 				}
@@ -61,9 +62,9 @@ func TestTheVoterThatReachesBothEndsOfABrokenLinkLeads(t *testing.T) {
 							t.Errorf("%s serves again after %v", m.Name, took)
 						}
 					}
-					time.Sleep(5 * time.Second)
+					wait.Advance(5 * time.Second)
 					scene.heal()
-					time.Sleep(20 * time.Second)
+					wait.Advance(20 * time.Second)
 				}
 				if now := scene.status(cutOff).RaftTerm; now != term+1 {
 					t.Errorf("leadership has moved %d times while the link went down and up", now-term)
@@ -76,10 +77,10 @@ func TestTheVoterThatReachesBothEndsOfABrokenLinkLeads(t *testing.T) {
 func TestADeadVoterCausesNoHandover(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		scene := startScene(t, farPlan(3))
-		time.Sleep(5 * time.Second)
+		wait.Advance(5 * time.Second)
 		leader := scene.leader()
 		scene.isolate(scene.follower())
-		time.Sleep(30 * time.Second)
+		wait.Advance(30 * time.Second)
 		pings := func() (sum int) {
 			for _, m := range scene.members {
 				sum += scene.metrics(m).count("sluice_handover_pings_total", "")
@@ -87,7 +88,7 @@ func TestADeadVoterCausesNoHandover(t *testing.T) {
 			return sum
 		}
 		before := pings()
-		time.Sleep(time.Minute)
+		wait.Advance(time.Minute)
 		if scene.leader() != leader || pings() != before {
 			t.Errorf("%s leads in place of %s, after %d further pings", scene.leader().Name, leader.Name, pings()-before)
 		}
@@ -97,15 +98,15 @@ func TestADeadVoterCausesNoHandover(t *testing.T) {
 func TestTheChoiceOfADistantLeaderExpires(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		scene := startScene(t, quietPlan())
-		time.Sleep(5 * time.Second)
+		wait.Advance(5 * time.Second)
 		distant := scene.follower()
 		scene.moveAway(distant)
 		scene.moveLeader()
-		time.Sleep(25 * time.Second)
+		wait.Advance(25 * time.Second)
 		if scene.leader() != distant {
 			t.Fatal("the chosen leader has not stayed")
 		}
-		time.Sleep(15 * time.Second)
+		wait.Advance(15 * time.Second)
 		if scene.leader() == distant {
 			t.Error("the distant member still leads")
 		}

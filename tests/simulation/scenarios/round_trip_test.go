@@ -70,7 +70,7 @@ func TestRoundTripsOfCalls(t *testing.T) {
 			longUnless(t, name, "a follower")
 			bubble.Test(t, func(t *testing.T) {
 				scene := startScene(t, farPlan(c.members))
-				time.Sleep(3 * time.Second)
+				wait.Advance(3 * time.Second)
 				members := scene.leaderFirst()
 				leader, client := scene.client(members[0]), scene.client(members[c.through])
 				for _, i := range c.stalled {
@@ -119,7 +119,7 @@ func TestReadsDoNotWaitForFollowersWithSlowerDisks(t *testing.T) {
 			for errOf(writer.Put(ctx, "k", "")) == nil {
 			}
 		})
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		for _, m := range members {
 			client := scene.client(m)
 			for range 10 {
@@ -138,7 +138,7 @@ func TestReadsDoNotWaitForFollowersWithSlowerDisks(t *testing.T) {
 func TestALeaderWhoseFollowersStoreNothingGivesASnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		scene := startScene(t, farPlan(3))
-		time.Sleep(3 * time.Second)
+		wait.Advance(3 * time.Second)
 		members := scene.leaderFirst()
 		defer members[1].Disk.Stall()()
 		defer members[2].Disk.Stall()()
@@ -160,7 +160,7 @@ func TestAFollowerReturnsWithALaterCommitThanItsLeader(t *testing.T) {
 		p := farPlan(3)
 		p.flags = []string{"--election-timeout=5000"}
 		scene := startScene(t, p)
-		time.Sleep(3 * time.Second)
+		wait.Advance(3 * time.Second)
 		members := scene.leaderFirst()
 		leader, follower := members[0], members[1]
 		client, term := scene.client(leader), scene.status(leader).RaftTerm
@@ -168,7 +168,7 @@ func TestAFollowerReturnsWithALaterCommitThanItsLeader(t *testing.T) {
 		release := scene.net.Impair(follower.Addr, leader.Addr, simtcp.Fault{Hold: true})
 		done := make(chan error)
 		go func() { done <- errOf(client.Put(wait.Context(t), "k", "")) }()
-		time.Sleep(500 * time.Millisecond)
+		wait.Advance(500 * time.Millisecond)
 		if ahead, behind := scene.status(follower).RaftIndex, scene.status(leader).RaftIndex; ahead <= behind {
 			t.Fatalf("the follower has committed entry %d, and the leader %d", ahead, behind)
 		}
@@ -219,7 +219,7 @@ func TestTheTraceOfAFollowersReadHasOnlyTheLeadersResponse(t *testing.T) {
 		scene := startTracedFar(t)
 		members := scene.leaderFirst()
 		testkit.Check(t, errOf(scene.client(members[1]).Get(wait.Context(t), "k")))
-		time.Sleep(20 * time.Second)
+		wait.Advance(20 * time.Second)
 		trace := slices.Concat(scene.collector.requests()...)
 		others := slices.DeleteFunc(slices.Clone(trace), func(s traces.Span) bool {
 			return s.Member == members[1].Name && s.Attributes["sluice.missing"] == ""
@@ -241,12 +241,12 @@ func TestAReadThatWaitsForSlowDisksDoesNotBlameTheNetwork(t *testing.T) {
 		leader, follower := scene.client(members[0]), scene.client(members[1])
 		var calls sync.WaitGroup
 		calls.Go(func() { testkit.Check(t, errOf(leader.Put(wait.Context(t), "k", ""))) })
-		time.Sleep(10 * time.Millisecond)
+		wait.Advance(10 * time.Millisecond)
 		for _, client := range []*clientv3.Client{leader, follower} {
 			calls.Go(func() { testkit.Check(t, errOf(client.Get(wait.Context(t), "k"))) })
 		}
 		calls.Wait()
-		time.Sleep(20 * time.Second)
+		wait.Advance(20 * time.Second)
 		requests := scene.collector.requests()
 		for _, trace := range requests {
 			root, _ := trace.Root()
