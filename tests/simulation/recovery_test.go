@@ -100,8 +100,11 @@ func (s *sim) checkCaughtUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, m := range members { // an addition that had timed out can follow the removal of its member
-		if m.Name == "" && !slices.ContainsFunc(s.all(), func(n *node) bool { return entryOf(members, n) == m }) {
+	// An addition can follow the removal of its member: one that had timed out, or under auto one that the member has
+	// asked for just before it was stopped.
+	for _, m := range members {
+		known := slices.ContainsFunc(s.all(), func(n *node) bool { return entryOf(members, n) == m })
+		if (m.Name == "" || s.auto && m.IsLearner) && !known {
 			_, _ = client.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: m.ID}) // the status decides
 		}
 	}

@@ -92,6 +92,9 @@ func drawWorld(seed uint64) *world {
 	}
 	if w.replacesDead { // that takes a standby, and a long silence of one of an odd number of voters
 		w.voters, w.learners, w.troubleMax = max(w.voters|1, 3), max(w.learners, 1), 40*time.Second
+		if d.chance(0.5) { // other trouble seldom leaves the standby stable for long enough
+			w.faults, w.tasks, w.crashLoops, w.faultLoops = nil, nil, false, 1
+		}
 		w.faults = append(w.faults, faultsNamed("kill")...)
 	}
 	w.drawClients(newDice(seed, "clients"))
