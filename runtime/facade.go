@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -12,6 +13,7 @@ import (
 	"sluice/runtime/workers/fence"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
+	"sluice/stages/apply/members"
 	"sluice/stages/courtesy"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
@@ -78,6 +80,15 @@ func (m *Member) AwaitAnnounced(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// AwaitsFollowers reports whether this leader has committed nothing for a request timeout, although every voter is
+// connected. None of them has then stored its announced entries, so its commit index covers every acknowledged write.
+func (m *Member) AwaitsFollowers() bool {
+	standing := m.replicate.Standing()
+	lost := func(v members.Member) bool { return m.ActiveSince(v.ID).IsZero() }
+	return standing.Leading && standing.CommittedTerm == standing.Term && m.Uncommitted() != nil &&
+		!slices.ContainsFunc(m.net.Members().Voters(), lost)
 }
 
 // Propose sends r through consensus and waits for its result. A fenced member proposes no compaction: its revision

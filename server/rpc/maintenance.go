@@ -146,13 +146,12 @@ func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*p
 // catchUpForSnapshot waits for every acknowledged write. Without a leader, a snapshot saves what a survivor has left. So
 // it does on a leader whose followers store nothing, where a barrier would wait for them.
 func (s *maintenanceServer) catchUpForSnapshot(ctx context.Context) error {
-	stuck := func() bool { return s.m.Leader() == s.m.MemberID() && s.m.Uncommitted() != nil }
-	if s.m.HasConnectedLeader() && !stuck() {
-		if err := s.m.Barrier(ctx, nil); err == nil || s.m.HasConnectedLeader() && !stuck() {
+	if s.m.HasConnectedLeader() && !s.m.AwaitsFollowers() {
+		if err := s.m.Barrier(ctx, nil); err == nil || s.m.HasConnectedLeader() && !s.m.AwaitsFollowers() {
 			return err
 		}
 	}
-	if stuck() {
+	if s.m.HasConnectedLeader() {
 		return s.applied(ctx)
 	}
 	return nil

@@ -100,8 +100,8 @@ type Member interface {
 	ActiveSince(id uint64) time.Time
 	// HasConnectedLeader reports whether this member leads or is connected to its leader.
 	HasConnectedLeader() bool
-	// Uncommitted is an error while entries have waited for their commit for longer than the request timeout.
-	Uncommitted() error
+	// AwaitsFollowers reports whether this member leads, and no voter has stored its entries for a request timeout.
+	AwaitsFollowers() bool
 
 	// Done is closed when the member begins to stop.
 	Done() <-chan struct{}

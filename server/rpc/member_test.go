@@ -379,7 +379,7 @@ func (m *testMember) ActiveSince(id uint64) time.Time {
 	return time.Time{}
 }
 
-func (*testMember) Uncommitted() error { return nil }
+func (*testMember) AwaitsFollowers() bool { return false }
 
 func (m *testMember) HasConnectedLeader() bool { return !m.ActiveSince(m.Leader()).IsZero() }
 

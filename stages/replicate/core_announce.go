@@ -81,7 +81,11 @@ func (c *core) noteEcho(l *listener, m *raftpb.Message) {
 }
 
 // noteQuorumWait takes the time from this leader's sync of some entries to their commit.
-func (c *core) noteQuorumWait(wait time.Duration) { c.quorumWait += (int64(wait) - c.quorumWait) / 8 }
+func (c *core) noteQuorumWait(wait time.Duration) {
+	if c.standing.Leading {
+		c.quorumWait += (int64(wait) - c.quorumWait) / 8
+	}
+}
 
 // listenerOf returns the record of a follower that gets announcements now, or nil.
 func (c *core) listenerOf(id uint64) *listener {

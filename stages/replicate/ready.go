@@ -154,7 +154,7 @@ func (c *core) stand(rd *raft.Ready) {
 		c.trails.lead(c.commit)
 	}
 	if c.standing.Leader != was.Leader || c.standing.Term != was.Term {
-		c.announced = 0
+		c.announced, c.quorumWait = 0, 0
 		c.trails.follow(c.standing.Term, c.standing.Leader)
 		c.countLoss()
 	}

@@ -49,7 +49,7 @@ func (s survey) reach(id uint64) (voters int) {
 			if !slices.Contains(s.down, other) && !slices.Contains(s.cutOff, other) {
 				voters++
 			}
-		case other == s.leader || pinged && delay < lostDelay: // its report has arrived, however slow that link is
+		case pinged && (delay < lostDelay || other == s.leader): // its report has arrived, however slow that link is
 			voters++
 		}
 	}

@@ -24,8 +24,8 @@ const (
 	// The pause after a handover grows by handoverPauseGrowth, for as long as each is followed by another.
 	handoverPauseMin, handoverPauseMax = 30 * time.Second, 8 * time.Hour
 	handoverPauseGrowth                = 4
-	// linkPauseMin follows a handover for a broken link, so that leadership does not return whenever the link does.
-	linkPauseMin = 8 * time.Minute
+	// linkPause follows a handover for a broken link, so that leadership does not return whenever the link does.
+	linkPause = 8 * time.Minute
 	// choiceLasts is how long a leader that a client has chosen may stay although it is slow.
 	choiceLasts = handoverPauseMin
 
@@ -221,7 +221,7 @@ func (c *slowCore) step(now time.Duration, s survey) (move, bool) {
 	tolerated := chosen && (c.accepted == 0 || ours < worseBy*c.accepted+savingMin)
 	pause, allowed := s.nextPause()
 	if reaching := s.reachingMore(); len(reaching) > 0 { // some clients fail meanwhile, so nothing delays this move
-		s.fit, pause, allowed, tolerated = reaching, max(pause, linkPauseMin), true, false
+		s.fit, pause, allowed, tolerated = reaching, linkPause, true, false
 	}
 	if previous == nil && allowed && !tolerated && slices.ContainsFunc(s.fit, s.better) {
 		c.previous = &s
