@@ -23,7 +23,7 @@ type Change struct {
 	Followers map[uint64]Follower
 	Last      uint64 // index of the leader's last entry that is durable or committed
 	Stored    uint64 // index of its last entry that is durable
-	Committed uint64 // the leader's commit index when the change became due
+	Committed uint64 // the leader's commit index, or its announced one, when the change became due
 	// Overdue means that the followers have had an election timeout to respond. The check must not wait any longer.
 	Overdue bool
 }
@@ -42,7 +42,7 @@ type review struct {
 	term      uint64 // 0 if none has begun
 	began     int    // in ticks
 	responses uint64 // core.responses at that time
-	committed uint64 // core.commit at that time
+	committed uint64 // Change.Committed
 }
 
 // change is the only way for a membership change to reach raft, whoever has asked for it. The change is proposed,
@@ -77,7 +77,7 @@ func (c *core) early(entries []*raftpb.Entry) bool {
 // decide checks a change that is due.
 func (c *core) decide(h held) {
 	if term := c.node.BasicStatus().GetTerm(); h.review.term != term {
-		h.review = review{term: term, began: c.ticks, responses: c.responses, committed: c.commit}
+		h.review = review{term: term, began: c.ticks, responses: c.responses, committed: max(c.commit, c.announced)}
 	}
 	change := c.describe(h)
 	wait, err := c.check(change)

@@ -294,6 +294,7 @@ func (c *core) tick(now, every int64) {
 	c.tickRaft()
 	c.payDebt(c.allowanceBytes())
 	c.applyWait.tick(c.log)
+	c.noteStalledApply()
 	c.watchTransfers()
 	c.watchResignation()
 	c.watchOutage()

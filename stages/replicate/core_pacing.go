@@ -12,7 +12,7 @@ const missedBatchBytes = 64 << 10
 // pacing is a follower's state.
 type pacing struct {
 	catchingUp bool              // the leader had committed more than the last entries that it sent
-	missed     uint64            // the last entry that was committed before this process had it
+	missed     uint64            // the last entry that was committed before this process had it, or during a stall of apply
 	delayed    []*raftpb.Message // acknowledgements of synced entries
 }
 
@@ -22,6 +22,13 @@ func (p *pacing) noteAppend(m *raftpb.Message) {
 		if p.catchingUp {
 			p.missed = max(p.missed, m.GetCommit())
 		}
+	}
+}
+
+// noteStalledApply counts the entries as missed that are committed while apply stands still. It gets them all at once.
+func (c *core) noteStalledApply() {
+	if c.applyWait.ticks > c.set.ElectionTicks {
+		c.pacing.missed = max(c.pacing.missed, c.commit)
 	}
 }
 

@@ -49,7 +49,7 @@ type Rereadings struct {
 type Batch struct {
 	Entries   []*raftpb.Entry
 	Responses []*raftpb.Message
-	Missed    bool // the entries were committed before this process had them
+	Missed    bool // the entries were committed before this process had them, or while apply was stalled
 }
 
 // Install tells apply to replace its state by the received snapshot, whose database persist has in place.

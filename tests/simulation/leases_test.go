@@ -35,9 +35,11 @@ func drawLeaseHabit(d dice) leaseHabit {
 }
 
 // delayMax is the network delay up to which a round fits the period and the TTL. On any route, a renewal takes at most
-// three round trips.
+// three round trips. On a stream, etcd still forwards one renewal at a time, and so does Sluice over JSON.
 func (h leaseHabit) delayMax() time.Duration {
-	return min(h.period, h.ttl-renewalSlack-h.period) / time.Duration(6*(1+h.count/h.batch()))
+	batchDelays := time.Duration(3 + 3*h.batch())
+	round := min(h.period, h.ttl-renewalSlack-h.period) / time.Duration(1+h.count/h.batch())
+	return min(round, renewalTimeout) / batchDelays
 }
 
 // batch is how many renewals the client sends before it waits for their responses.
@@ -154,6 +156,9 @@ func (h *leaseHolder) renew(ctx context.Context, batch []*lease) {
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err != nil && len(batch) > 1 {
+		s.note("%d of %d renewals through %s fail: %v", len(batch)-len(ttls), len(batch), called, err)
+	}
 	if err != nil && time.Since(sent) >= renewalTimeout && h.excusesRenewal(called) {
 		h.delayed += renewalTimeout
 	}

@@ -25,6 +25,8 @@ const (
 	// runningKeysMax is the default key space on a running cluster, where every key must be written and removed.
 	runningKeysMax = 10000
 	valueBytesMax  = 8 << 20
+	// With --rtt, each operation takes round trips, so the defaults allow only this many for each client.
+	distantOpsMax, distantKeysMax = 200, 50
 )
 
 // options are the flags that stages and sweep share.
@@ -57,9 +59,10 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func(co
 	workload := f.String("workload", "put", "`name` of a workload, as listed above")
 	f.IntVar(&o.spec.Clients, "clients", 64, "`number` of concurrent requests. A replay at a --speed has up to 1024")
 	f.IntVar(&o.conns, "conns", 8, "`number` of connections, spread over the members")
-	f.IntVar(&o.spec.Ops, "ops", 40000, "`number` of operations in a run")
+	f.IntVar(&o.spec.Ops, "ops", 40000, "`number` of operations in a run. With --rtt, at most 200 for each client")
 	f.IntVar(&o.spec.Size, "size", 256, "value size in `bytes`")
-	f.IntVar(&o.spec.Keys, "keys", 100000, "`number` of keys. With --endpoints, the smaller of --ops and 10000")
+	f.IntVar(&o.spec.Keys, "keys", 100000, "`number` of keys. With --endpoints, the smaller of --ops and 10000; "+
+		"with --rtt, at most 50 for each client")
 	f.IntVar(&o.spec.Watchers, "watchers", 8, "`number` of watchers in the watch workload")
 	f.IntVar(&o.members, "members", 1, "`number` of members to start")
 	f.StringVar(&o.save, "json", "", "save the results to this `file`")
@@ -124,6 +127,12 @@ func (o *options) check(f *flags.Set) error {
 		if !f.Given("keys") {
 			o.spec.Keys = min(o.spec.Ops, runningKeysMax)
 		}
+	}
+	if o.rtt > 0 && !f.Given("ops") {
+		o.spec.Ops = min(o.spec.Ops, distantOpsMax*o.spec.Clients)
+	}
+	if o.rtt > 0 && !f.Given("keys") {
+		o.spec.Keys = min(o.spec.Keys, distantKeysMax*o.spec.Clients)
 	}
 	if f.Given("keys") {
 		o.details += ", " + term.Count(o.spec.Keys, "key")

@@ -74,3 +74,13 @@ func (c *Controller) answersPing(ctx context.Context, id uint64) bool {
 	_, err := c.cfg.Network.Call(ctx, id, callPing, nil)
 	return err == nil || errors.Is(err, peer.ErrCall)
 }
+
+// onlyReachedBy returns a voter that id reaches and the leader does not, if id reaches more voters. Otherwise it returns 0.
+func (s survey) onlyReachedBy(id uint64) uint64 {
+	for _, other := range slices.Concat(s.cutOff, s.down) {
+		if delay, pinged := s.reports[id].Delays[other]; pinged && delay < lostDelay && s.reachesMore(id) {
+			return other
+		}
+	}
+	return 0
+}

@@ -202,11 +202,16 @@ func (c *Controller) fitSuccessors(backlog bool) (ids []uint64) {
 
 func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	message, clause, label := "transferring leadership because this member is slow", "it is slow", "slow"
-	if m.reachesMore {
+	runbook := "a-slow-leader-has-handed-over"
+	if m.unreached != 0 {
+		runbook = "two-members-are-not-connected"
 		message, clause, label = "transferring leadership because this member cannot reach a voter",
 			"it cannot reach a voter", "link"
 	}
 	log := c.env.Log.With(zap.String("local-member-id", text.Hex(c.env.ID)), zap.Duration("quorum-delay", m.ours))
+	if m.unreached != 0 {
+		log = log.With(zap.String("remote-peer-id", text.Hex(m.unreached)))
+	}
 	why := event.Field(event.Handover, "{member} hands over its leadership because %s.", clause)
 	var err error
 	if m.backlog > 0 {
@@ -227,19 +232,20 @@ func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	}
 	c.countStepDown(label)
 	successor, _ := c.cfg.Network.Members().Get(m.to)
+	unreached, _ := c.cfg.Network.Members().Get(m.unreached)
 	notice := finding.Notice.At(finding.Info, "At %s, {member} handed leadership to %s, because %s.",
-		now.UTC().Format(time.RFC3339), successor.Name, m.explain(successor.Name))
-	notice.Runbook = finding.Runbooks + "a-slow-leader-has-handed-over"
+		now.UTC().Format(time.RFC3339), successor.Name, m.explain(successor.Name, unreached.Name))
+	notice.Runbook = finding.Runbooks + runbook
 	c.env.Conditions.Probe("handover", func() []finding.Condition {
 		return finding.If(time.Since(now) < noticeFor, notice)
 	})
 }
 
-func (m move) explain(successor string) string {
+func (m move) explain(successor, unreached string) string {
 	needed := fmt.Sprintf("it needed %v to hear from a quorum", m.ours.Round(time.Millisecond))
 	switch {
-	case m.reachesMore:
-		return "it could not reach every voter that another one could"
+	case m.unreached != 0:
+		return "its link to " + unreached + " was broken"
 	case m.backlog > 0:
 		return fmt.Sprintf("%s, and %v to commit a write", needed, m.backlog.Round(100*time.Millisecond))
 	}

@@ -159,7 +159,7 @@ func (s survey) nextPause() (time.Duration, bool) {
 type move struct {
 	to           uint64
 	ours, theirs time.Duration // the quorum delays
-	reachesMore  bool          // that is the reason, and not speed
+	unreached    uint64        // a voter that only the successor reaches; 0 if the reason is speed
 	pause        time.Duration
 	backlog      time.Duration // the survey's; unless it is 0, the leader resigns, and the followers choose its successor
 }
@@ -237,7 +237,7 @@ func (c *slowCore) step(now time.Duration, s survey) (move, bool) {
 	}
 	to, ok := successorAfter(*previous, s)
 	return move{
-		to: to, ours: ours, theirs: s.quorumDelay(to), reachesMore: s.reachesMore(to), pause: pause, backlog: s.backlog,
+		to: to, ours: ours, theirs: s.quorumDelay(to), unreached: s.onlyReachedBy(to), pause: pause, backlog: s.backlog,
 	}, ok
 }
 

@@ -243,7 +243,7 @@ func TestAVoterThatReachesMoreVotersLeads(t *testing.T) {
 		core.choose(0)
 		core.step(choiceLasts*time.Duration(1-len(c.s.cutOff)), c.s) // a broken link ends a choice early
 		m, ok := core.step(choiceLasts, c.s)
-		if m.to != c.want || ok != (c.want != 0) || ok != m.reachesMore {
+		if m.to != c.want || ok != (c.want != 0) || ok != (m.unreached == 2) {
 			t.Errorf("%s: got %+v, want a move to %d", name, m, c.want)
 		}
 	}
