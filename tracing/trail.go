@@ -143,7 +143,7 @@ func (t *Trail) each(key uint64, since int64, fn func(Stamp) bool) {
 type Trails struct {
 	Append  *Trail // replicate: entries put into this member's log. In: the turn began, Out: handed to persist and peers. Peer: the leader they came from, 0 on the leader
 	Persist *Trail // persist: entries made durable. In: taken, Out: acknowledged; Write and Sync lie in between
-	Commit  *Trail // replicate: indexes that this member learned to be committed. In: the last one before, Out: now. Sync: the wait until a membership change's commit was durable. Bytes: not 0 if they went to apply before the local sync
+	Commit  *Trail // replicate: indexes that this member learned to be committed. In: the last one before, Out: now. Sync: the wait until a membership change's commit was durable. Bytes: not 0 if they went to apply before the local sync. Peer: the leader, if this follower committed them on its announcement
 	// Ack is of replicate on a leader: a follower, Peer, says that it has stored what it had not at its last ack. In:
 	// the last message of any kind from it before, Out: this one. Write: the longest time in which nothing came from it
 	// since its last ack, Sync: how long that had been over at Out.
