@@ -2,6 +2,7 @@ package deterministic
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -279,8 +280,25 @@ func (p *process) Applied(entries []*raftpb.Entry) {
 			p.crashSoon(p.sim.hazards.crashAfterChange / 2)
 		}
 	}
+	p.checkUnreported()
 	p.checkState()
 	p.checkUnsynced()
+}
+
+// checkUnreported checks the entries that this member is the first to apply, and has not reported. Missed entries go to
+// apply in several batches, and only the last one lists them.
+func (p *process) checkUnreported() {
+	view := p.stepped.View()
+	at := position{view.Term, view.Index}
+	view.Release()
+	var entries []*raftpb.Entry
+	for at.index > p.sim.history.last() && p.sim.sightings[at].entry != nil {
+		seen := p.sim.sightings[at]
+		entries, at = append(entries, seen.entry), position{seen.previousTerm, at.index - 1}
+	}
+	for _, e := range slices.Backward(entries) {
+		p.checkApplied(e)
+	}
 }
 
 // Refuse takes proposals that replicate gives back. Propose may repeat them, so they must not be committed.
