@@ -24,7 +24,7 @@ type mutant struct {
 func mutants() []mutant {
 	const checkpoints = "stages/expire/core_checkpoint.go"
 	return []mutant{{
-		name: "a returning member outruns its compactions", breaks: quorumServes, seed: 15,
+		name: "a returning member outruns its compactions", breaks: quorumServes, seed: 22,
 		changes: []mutation.Change{
 			{File: "stages/apply/backlog.go", Old: "if !s.backlog.waiting.Load() {", New: "if true {"},
 			{File: "stages/apply/batch.go", Old: " && !batches[len(batches)-1].(Batch).Missed", New: " && true"},
@@ -37,7 +37,7 @@ func mutants() []mutant {
 			{File: checkpoints, Old: "lateRenewalsMax = 8", New: "lateRenewalsMax = 1 << 30"},
 		},
 	}, {
-		name: "all holds of a lease have the same key", breaks: oneHolder, seed: 5,
+		name: "all holds of a lease have the same key", breaks: oneHolder, seed: 23,
 		changes: []mutation.Change{
 			{File: "server/rpc/internal/concurrency/key.go", Old: "if !p.unique {", New: "if true {"},
 		},
