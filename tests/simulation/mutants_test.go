@@ -58,7 +58,7 @@ func mutants() []mutant {
 			{File: "server/rpc/internal/watchsend/guard.go", Old: "len(g.watchers) && !g.shared {", New: "-1 {"},
 		},
 	}, {
-		name: "a start does not compare its history", breaks: membersAgree, seed: 11,
+		name: "a start does not compare its history", breaks: membersAgree, seed: 25,
 		changes: []mutation.Change{
 			{File: "runtime/start/compare/worker.go", Old: "if w.cfg.Wanted {", New: "if false {"},
 			{
@@ -86,7 +86,7 @@ func mutants() []mutant {
 			{File: "tests/simulation/cluster/disk.go", Old: "awaitSync(); err != nil {", New: "awaitSync(); true {"},
 		},
 	}, {
-		name: "reads pass no barrier", breaks: linearizable, seed: 450,
+		name: "reads pass no barrier", breaks: linearizable, seed: 451,
 		changes: []mutation.Change{{
 			File: "tests/testkit/traffic/mix.go", Old: "[]clientv3.OpOption(nil)",
 			New: "[]clientv3.OpOption{clientv3.WithSerializable()}",
