@@ -83,10 +83,14 @@ func TestOneTree(t *testing.T) {
 	checkTree(t, spans, "")
 }
 
-// wholeRead says whether spans have every member's part of a linearizable read.
+// wholeRead says whether spans have every member's part of a linearizable read. A follower's needs only the leader.
 func wholeRead(spans []span, asked, leader *process.Daemon, followers []*process.Daemon) bool {
-	return has(spans, asked.Name, "etcdserverpb.KV/Range") && has(spans, leader.Name, "quorum") &&
-		has(spans, followers[0].Name, "heartbeat") && has(spans, followers[1].Name, "heartbeat")
+	confirmed := has(spans, leader.Name, "leader")
+	if asked == leader {
+		confirmed = has(spans, leader.Name, "quorum") &&
+			has(spans, followers[0].Name, "heartbeat") && has(spans, followers[1].Name, "heartbeat")
+	}
+	return confirmed && has(spans, asked.Name, "etcdserverpb.KV/Range")
 }
 
 func checkRoot(t *testing.T, spans []span) {
