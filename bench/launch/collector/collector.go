@@ -35,6 +35,7 @@ type traceCount struct {
 	spans, bytes   int32
 	root           bool  // of a put or a range
 	syncs, replies uint8 // the members that have made a write durable, or confirmed a read
+	led            bool  // it has a span of the leader, which confirms a follower's read alone among three voters
 	incomplete     bool  // a member has marked its part as unfinished
 }
 
@@ -115,6 +116,7 @@ func (c *Collector) count(span []byte) {
 	case "quorum", "heartbeat":
 		t.replies++
 	case "leader", "follower":
+		t.led = t.led || string(first(span, nameField)) == "leader"
 		t.incomplete = t.incomplete || bytes.Contains(span, []byte("sluice.unfinished"))
 	}
 	c.traces[id] = t
@@ -173,7 +175,8 @@ func (c *Collector) Totals(members uint8) (whole, spans, bytes float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.traces {
-		if t.root && !t.incomplete && (t.syncs == members || t.syncs == 0 && t.replies == members) {
+		read := t.syncs == 0 && (t.replies == members || t.replies == 0 && t.led)
+		if t.root && !t.incomplete && (t.syncs == members || read) {
 			whole++
 		}
 		spans, bytes = spans+float64(t.spans), bytes+float64(t.bytes)

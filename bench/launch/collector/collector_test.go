@@ -16,6 +16,7 @@ func TestOnlyATraceWithEveryMembersPartIsWhole(t *testing.T) {
 		"etcdserverpb.KV/Put persist persist quorum quorum":     0,
 		"persist persist persist":                               0,
 		"etcdserverpb.KV/Range quorum heartbeat heartbeat":      1,
+		"etcdserverpb.KV/Range leader":                          1,
 		"etcdserverpb.KV/Range quorum heartbeat":                0,
 	} {
 		c := &Collector{traces: map[[16]byte]traceCount{}}
