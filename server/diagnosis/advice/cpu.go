@@ -147,9 +147,6 @@ func describeWork(w calls.Work) string {
 
 func describeClient(w calls.Work) string {
 	from := cmp.Or(w.Client, "a local client")
-	if from == "pipe" { // the gateway's connection
-		from = "an HTTP client"
-	}
 	if w.User != "" {
 		from = "the user " + w.User + " at " + from
 	}

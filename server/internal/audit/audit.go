@@ -8,7 +8,6 @@
 package audit
 
 import (
-	"crypto/rand"
 	"fmt"
 	"io"
 	"strings"
@@ -44,7 +43,6 @@ type Log struct {
 	encoder zapcore.Encoder
 	writer  *logwriter.Writer
 	out     io.Closer
-	secret  string // proves that metadata comes from this process's JSON gateway
 }
 
 // Open opens the log that c names, or returns nil if there is none.
@@ -71,7 +69,7 @@ func Open(c *config.Config, log *zap.Logger) (*Log, error) {
 
 // New returns a log that owns out.
 func New(out io.WriteCloser, level Level) *Log {
-	l := &Log{level: level, out: out, secret: rand.Text(), encoder: zapcore.NewJSONEncoder(zapcore.EncoderConfig{
+	l := &Log{level: level, out: out, encoder: zapcore.NewJSONEncoder(zapcore.EncoderConfig{
 		TimeKey: "time", EncodeTime: zapcore.RFC3339NanoTimeEncoder,
 	})}
 	l.writer = logwriter.New(out, batchPause, func(n uint64) []byte {

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/stats"
 
 	"sluice/server/h2"
-	"sluice/server/internal/caller"
 	"sluice/server/internal/clientconn"
 )
 
@@ -93,7 +92,7 @@ func (a *Calls) End(c *Call, response any, err error) {
 	if user, _ := c.User(); user == "" {
 		a.identify(c)
 	}
-	c.origin = a.log.originOf(c.Context)
+	c.origin = originOf(c.Context)
 	if header, ok := h2.Incoming(c.Context, "traceparent"); ok {
 		c.follow(header)
 	}
@@ -116,18 +115,12 @@ func (a *Calls) Request(ctx context.Context, request Carrier, err error) {
 	a.End(c, nil, err)
 }
 
-func (l *Log) originOf(ctx context.Context) origin {
-	if _, native := h2.CallOf(ctx); !native { // in-process connections always use grpc-go
-		if o, ok := l.forwardedOrigin(ctx); ok {
-			return o
-		}
+func originOf(ctx context.Context) origin {
+	o := clientconn.OriginOf(ctx)
+	if o.JSON {
+		return origin{"json", o.Address, o.Certificate}
 	}
-	o := origin{via: "grpc"}
-	if conn := clientconn.FromContext(ctx); conn != nil {
-		o.client = conn.Remote()
-	}
-	o.certificate, _ = caller.CertificateName(ctx)
-	return o
+	return origin{"grpc", o.Address, o.Certificate}
 }
 
 // Stats returns the handler through which a grpc-go server reports to Refused.

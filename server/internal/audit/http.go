@@ -2,20 +2,14 @@ package audit
 
 import (
 	"context"
-	"crypto/subtle"
 	"net/http"
 	"strconv"
-	"strings"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"sluice/server/internal/caller"
 )
-
-// originKey is the metadata in which the JSON gateway names its client. A value counts only with the Log's secret.
-const originKey = "sluice-origin-bin"
 
 type (
 	socketKey  struct{}
@@ -98,46 +92,29 @@ func (l *Log) Gateway(next http.Handler) http.Handler {
 	})
 }
 
-// GatewayConn makes the calls on conn carry the address and certificate of the gateway's client.
+// GatewayConn notes which requests become calls on conn.
 func (l *Log) GatewayConn(conn grpc.ClientConnInterface) grpc.ClientConnInterface {
 	if l == nil {
 		return conn
 	}
-	return gatewayConn{l, conn}
+	return gatewayConn{conn}
 }
 
-type gatewayConn struct {
-	log  *Log
-	next grpc.ClientConnInterface
-}
+type gatewayConn struct{ next grpc.ClientConnInterface }
 
 func (c gatewayConn) Invoke(ctx context.Context, method string, request, reply any, opts ...grpc.CallOption) error {
-	return c.next.Invoke(c.forward(ctx), method, request, reply, opts...)
+	return c.next.Invoke(forward(ctx), method, request, reply, opts...)
 }
 
 func (c gatewayConn) NewStream(
 	ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
-	return c.next.NewStream(c.forward(ctx), desc, method, opts...)
+	return c.next.NewStream(forward(ctx), desc, method, opts...)
 }
 
-func (c gatewayConn) forward(ctx context.Context) context.Context {
-	g, ok := ctx.Value(gatewayKey{}).(*gatewayRequest)
-	if !ok {
-		return ctx
+func forward(ctx context.Context) context.Context {
+	if g, ok := ctx.Value(gatewayKey{}).(*gatewayRequest); ok {
+		g.forwarded.Store(true)
 	}
-	g.forwarded.Store(true)
-	// A client of a Unix socket chooses its own address, which could contain the separator.
-	client := strings.ReplaceAll(g.client, "\n", " ")
-	return metadata.AppendToOutgoingContext(ctx, originKey, c.log.secret+"\n"+client+"\n"+g.certificate)
-}
-
-func (l *Log) forwardedOrigin(ctx context.Context) (origin, bool) {
-	for _, value := range metadata.ValueFromIncomingContext(ctx, originKey) {
-		parts := strings.SplitN(value, "\n", 3)
-		if len(parts) == 3 && subtle.ConstantTimeCompare([]byte(parts[0]), []byte(l.secret)) == 1 {
-			return origin{"json", parts[1], parts[2]}, true
-		}
-	}
-	return origin{}, false
+	return ctx
 }

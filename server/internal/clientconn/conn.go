@@ -24,12 +24,13 @@ type Conn struct {
 	OffersHTTP1 bool                 // the ClientHello offered HTTP/1.1, or no protocol
 	TLS         *tls.ConnectionState // nil for plaintext
 
-	remote  string
-	host    string
-	tracker *Tracker // may be nil
-	peeked  []byte   // read by Peek and not yet returned by Read
-	records records  // of the TLS write in progress
-	backlog backlog
+	remote    string
+	host      string
+	inProcess bool
+	tracker   *Tracker // may be nil
+	peeked    []byte   // read by Peek and not yet returned by Read
+	records   records  // of the TLS write in progress
+	backlog   backlog
 
 	user atomic.Pointer[string] // written and read by handlers
 
@@ -51,7 +52,10 @@ type Resource interface{ Release() }
 // New wraps raw. tracker may be nil.
 func New(raw net.Conn, tracker *Tracker) *Conn {
 	remote := raw.RemoteAddr()
-	return &Conn{Conn: raw, Accepted: time.Now(), remote: remote.String(), host: hostOf(remote), tracker: tracker}
+	return &Conn{
+		Conn: raw, Accepted: time.Now(), remote: remote.String(), host: hostOf(remote), tracker: tracker,
+		inProcess: remote == MemoryAddr{},
+	}
 }
 
 // Remote returns the remote address without allocating.

@@ -16,7 +16,7 @@ type Tracker struct {
 // NewTracker returns a Tracker without connections.
 func NewTracker() *Tracker { return new(Tracker) }
 
-// Host returns the client's IP address, "unix" for a socket, or "gateway" for the connection of the JSON API.
+// Host returns the client's IP address, "unix" for a socket, or "local" for an in-process connection.
 func (c *Conn) Host() string { return c.host }
 
 // SetUser records the authenticated user. It allocates only when the user changes.
@@ -40,8 +40,6 @@ func hostOf(addr net.Addr) string {
 		return a.IP.String()
 	case *net.UnixAddr:
 		return "unix"
-	case MemoryAddr:
-		return "gateway"
 	}
 	return addr.String()
 }

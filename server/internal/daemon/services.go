@@ -17,6 +17,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/internal/clientconn"
 	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
@@ -126,7 +127,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 			return fmt.Errorf("connect the gateway: %w", err)
 		}
 		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
-			Conn: d.audit.GatewayConn(unserved.GatewayConn(d.local)), Logger: d.log,
+			Conn: d.audit.GatewayConn(unserved.GatewayConn(clientconn.GatewayConn(d.local))), Logger: d.log,
 			BodyBytesMax:   jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes,
 			AuthEnabled:    func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
 			TxnOpsMax:      int(c.TxnOpsMax),

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+
+	"sluice/server/internal/clientconn"
 )
 
 // errListenerClosed is returned by Accept after Close. grpc-go and net/http check for net.ErrClosed.
@@ -56,7 +58,7 @@ func (q *connQueue) Addr() net.Addr { return q.addr }
 
 // dial opens an in-process connection to the queue's server.
 func (q *connQueue) dial(ctx context.Context) (net.Conn, error) {
-	client, server := net.Pipe()
+	client, server := clientconn.Pipe()
 	select {
 	case q.conns <- server:
 		return client, nil
