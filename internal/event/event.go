@@ -1,10 +1,11 @@
 // Package event carries dated events from the components that log them to the incident history.
 //
 // A component adds [Field] to a log line that it writes anyway. The log does not show that field, and the event is
-// recorded at any log level.
+// recorded at any log level. Without such a line, it calls [Log.Add].
 package event
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -28,6 +29,9 @@ const (
 	Job        Kind = "job"
 	Finding    Kind = "finding"
 	Clock      Kind = "clock"
+	Deletion   Kind = "deletion"
+	Lease      Kind = "lease" // a revocation or an expiry
+	Compaction Kind = "compaction"
 )
 
 // Member stands for the member's name in a text, because most components do not know it.
@@ -39,7 +43,17 @@ type Event struct {
 	Kind Kind      `json:"kind"`
 	Text string    `json:"text"` // a sentence that names no key
 	// Key is equal in the reports of several members about one event. It is empty if only one member reports it.
-	Key string `json:"key,omitempty"`
+	Key    string `json:"key,omitempty"`
+	Client string `json:"client,omitempty"` // who did it, as within a sentence
+	Keys   int    `json:"keys,omitempty"`   // how many it deleted
+	// Count is the least number of combined repeats. The other fields describe the largest, or else the latest.
+	Count int `json:"count,omitempty"`
+
+	// Only a reader who may see keys gets these. See ForReader.
+	Names   string `json:"names,omitempty"`   // continues Text before its full stop, as in " under /svc/"
+	Command string `json:"command,omitempty"` // undoes it, in a shell
+
+	series string // see Repeatable
 }
 
 // New returns an event that happens now.
@@ -70,10 +84,21 @@ type Log struct {
 	events []Event    // the oldest first
 }
 
-// Add records an event. In a full log, it displaces the oldest of the commonest kind.
+// Add records an event. A full log drops one as Limit does. A nil log records nothing.
 func (l *Log) Add(e Event) {
+	if l == nil {
+		return
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if e.repeats(l.events) {
+		e.Key, e.Count = fmt.Sprintf("%s %d", e.series, e.At.Unix()/60), 1
+		if i := slices.IndexFunc(l.events, func(other Event) bool { return other.Key == e.Key }); i >= 0 {
+			e.Count += l.events[i].Count
+			l.events[i] = l.events[i].Merge(e)
+			return
+		}
+	}
 	l.events = Limit(append(l.events, e), keptMax)
 }
 
@@ -84,26 +109,36 @@ func (l *Log) Recent(age time.Duration) []Event {
 	return slices.DeleteFunc(slices.Clone(l.events), func(e Event) bool { return time.Since(e.At) > age })
 }
 
-// Limit shortens a list, the oldest first, to at most n events. It drops the oldest of the commonest kinds.
+// Limit shortens a list, the oldest first, to at most n events. It drops from the commonest kinds, and there the oldest
+// events of the commonest clients.
 func Limit(events []Event, n int) []Event {
-	counts, dropped := map[Kind]int{}, map[Kind]int{}
-	for _, e := range events {
-		counts[e.Kind]++
+	if len(events) <= n {
+		return events
 	}
-	for range len(events) - n {
-		var commonest Kind
-		for kind, count := range counts {
-			if count > counts[commonest] || count == counts[commonest] && kind > commonest {
-				commonest = kind
-			}
-		}
-		counts[commonest]--
-		dropped[commonest]++
+	type source struct {
+		kind   Kind
+		client string
 	}
-	return slices.DeleteFunc(events, func(e Event) bool {
-		dropped[e.Kind]--
-		return dropped[e.Kind] >= 0
-	})
+	order, rank := make([]int, 0, len(events)), make([]int, len(events)) // a low rank is kept
+	ofSource, ofKind := map[source]int{}, map[Kind]int{}
+	for i, e := range slices.Backward(events) {
+		ofSource[source{e.Kind, e.Client}]++
+		order, rank[i] = append(order, i), ofSource[source{e.Kind, e.Client}]
+	}
+	byRank := func(a, b int) int {
+		return cmp.Or(cmp.Compare(rank[a], rank[b]), cmp.Compare(events[a].Kind, events[b].Kind), cmp.Compare(b, a))
+	}
+	slices.SortFunc(order, byRank)
+	for _, i := range order {
+		ofKind[events[i].Kind]++
+		rank[i] = ofKind[events[i].Kind]
+	}
+	slices.SortFunc(order, byRank)
+	slices.Sort(order[:n])
+	for to, from := range order[:n] {
+		events[to] = events[from]
+	}
+	return slices.Delete(events, n, len(events))
 }
 
 // Tap returns a logger that writes to log, and adds the events in its lines to l.

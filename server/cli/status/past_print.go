@@ -60,6 +60,9 @@ func eventsText(t *incidents.Timeline) (out string) {
 	events := event.Limit(slices.Clone(t.Events), eventsShown)
 	for _, e := range events {
 		out += paragraph(e.At.Local().Format(time.DateTime)+"  ", strings.Repeat(" ", len(time.DateTime)+2), e.Text)
+		if e.Command != "" {
+			out += "  To undo it: " + text.Printable(e.Command) + "\n"
+		}
 	}
 	if n := len(t.Events) + t.EventsOmitted - len(events); n > 0 {
 		out += fmt.Sprintf("Events not shown: %d. Use -o json, or a shorter --since.\n", n)

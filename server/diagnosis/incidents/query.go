@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -130,8 +129,8 @@ func (h *History) latestEvents(log *event.Log) []byte {
 
 // named returns a member's event as it is stored.
 func named(e event.Event, member string) event.Event {
-	e.At, e.Text = e.At.UTC().Truncate(time.Millisecond), strings.Replace(e.Text, event.Member, member, 1)
-	return e
+	e.At = e.At.UTC().Truncate(time.Millisecond)
+	return e.On(member)
 }
 
 // ServePeer sends this member's part of a query's result to another member.

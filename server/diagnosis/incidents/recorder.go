@@ -228,7 +228,11 @@ func (r *recorder) addEvents(member string, events []event.Event) {
 	for _, e := range events {
 		e = named(e, member)
 		same := func(other event.Event) bool { return identity(other) == identity(e) }
-		if !slices.ContainsFunc(r.open.events, same) && !slices.ContainsFunc(r.stored, same) {
+		stored := func(other event.Event) bool { return same(other) && other.Covers(e) }
+		early := e.Count > 0 && !e.At.Before(r.open.at.Add(time.Minute)) // the next minute would store it again
+		if i := slices.IndexFunc(r.open.events, same); i >= 0 {
+			r.open.events[i] = r.open.events[i].Merge(e)
+		} else if !early && !slices.ContainsFunc(r.stored, stored) {
 			r.open.events = append(r.open.events, e)
 		}
 	}

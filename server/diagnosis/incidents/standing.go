@@ -2,8 +2,6 @@ package incidents
 
 import (
 	"cmp"
-	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"sluice/internal/event"
@@ -68,25 +66,24 @@ func nameOf(m members.Member) string { return cmp.Or(m.Name, text.Hex(m.ID)) }
 
 func membershipChanges(before, now []members.Member) (events []event.Event) {
 	add := func(m members.Member, change string) {
-		events = append(events, event.New(event.Membership, "The member %s was %s.", nameOf(m), change).
-			Keyed("%x %s %x", m.ID, change, crc32.ChecksumIEEE(fmt.Append(nil, m.PeerURLs))))
+		events = append(events, event.MemberChange(m.ID, m.Name, m.PeerURLs, change, ""))
 	}
 	for _, m := range now {
 		i := slices.IndexFunc(before, func(other members.Member) bool { return other.ID == m.ID })
 		switch {
 		case i < 0 && m.IsLearner:
-			add(m, "added as a learner")
+			add(m, event.AddedAsLearner)
 		case i < 0:
-			add(m, "added")
+			add(m, event.Added)
 		case before[i].IsLearner && !m.IsLearner:
-			add(m, "promoted")
+			add(m, event.Promoted)
 		case !slices.Equal(before[i].PeerURLs, m.PeerURLs):
-			add(m, "given other peer URLs")
+			add(m, event.Updated)
 		}
 	}
 	for _, m := range before {
 		if !slices.ContainsFunc(now, func(other members.Member) bool { return other.ID == m.ID }) {
-			add(m, "removed")
+			add(m, event.Removed)
 		}
 	}
 	return events

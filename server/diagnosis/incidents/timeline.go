@@ -60,6 +60,9 @@ func newTimeline(q query, summaries []summary, hideKeys bool) *Timeline {
 	all := len(events)
 	t.Events = event.Limit(events, listedEventsMax)
 	t.EventsOmitted = all - len(t.Events)
+	for i, e := range t.Events {
+		t.Events[i] = e.ForReader(hideKeys)
+	}
 	step := time.Minute
 	if len(minutes) > 0 {
 		t.First = minutes[0].At
@@ -130,14 +133,15 @@ func identity(e event.Event) eventID {
 	return eventID{e.At.UnixMilli(), e.Text}
 }
 
-// eventsOf returns each event of an interval once, as the member that saw it first has reported it.
+// eventsOf returns each event of an interval once.
 func eventsOf(summaries []summary, q query) []event.Event {
 	first := map[eventID]event.Event{}
 	for _, s := range summaries {
 		for _, e := range s.Events {
-			if other, known := first[identity(e)]; !known || e.At.Before(other.At) {
-				first[identity(e)] = e
+			if other, known := first[identity(e)]; known {
+				e = other.Merge(e)
 			}
+			first[identity(e)] = e
 		}
 	}
 	events := []event.Event{}
