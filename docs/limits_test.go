@@ -37,9 +37,14 @@ var limitTests = map[string][]string{
 	"Configuration file or root password file": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",
 	},
-	"Incident history":                    {"server/diagnosis/incidents.WeekOfLoadFitsAndMoreStaysWithin16MiB"},
-	"Age of a query of the history":       {"server/diagnosis/incidents.QueryBeyondItsLimitsIsRefused"},
-	"Events":                              {"internal/event.FullLogKeepsTheRareEvents"},
+	"Incident history":              {"server/diagnosis/incidents.WeekOfLoadFitsAndMoreStaysWithin16MiB"},
+	"Age of a query of the history": {"server/diagnosis/incidents.QueryBeyondItsLimitsIsRefused"},
+	"Events":                        {"internal/event.FullLogKeepsTheRareEvents"},
+	"Repeats of an event":           {"internal/event.RepeatsAreCombinedAndKeepTheLargest"},
+	"Undo command of an event":      {"runtime/acts.DeletionHasACommandOnlyIfItIsExact"},
+	"Unapplied requests whose clients a member remembers": {
+		"runtime/acts.ProposalsThatAreNeverAppliedAreForgotten",
+	},
 	"Looks of the history at trouble":     {"server/diagnosis/incidents.LooksAtTroubleHaveABudget"},
 	"Rows of `sluice top`":                {"server/internal/loads.HeaviestAreFoundAmongManyInBoundedMemory"},
 	"Leases whose clients a member knows": {"server/internal/loads.LeaseCountsOnceForItsLatestClient"},

@@ -9,6 +9,7 @@ import (
 
 	"sluice/internal/clientapi"
 	"sluice/internal/condition"
+	"sluice/internal/event"
 	"sluice/runtime/settings"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/join"
@@ -40,6 +41,8 @@ type Config struct {
 	Auto *join.Options
 	// Audit is told of each membership change that the member makes by itself. It must not block, and may be nil.
 	Audit func(action string, member uint64)
+	// Events gets the destructive acts that this member proposes. It may be nil.
+	Events *event.Log
 
 	// Neighbours asks the other members. nil: they do not answer.
 	Neighbours Neighbours

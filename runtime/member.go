@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/runtime/acts"
 	"sluice/runtime/address"
 	"sluice/runtime/offline/restore"
 	"sluice/runtime/offline/usage"
@@ -58,6 +59,7 @@ type Member struct {
 	meters  meters
 	tokens  auth.Tokens
 	started time.Time
+	witness *acts.Witness
 	// foreignTerm is the last term whose lease checkpoints must not be trusted; see historyInterrupted.
 	foreignTerm uint64
 	// comparesHistory is the result of wantsComparison, before apply has written anything.
@@ -200,7 +202,7 @@ func (m *Member) proposeConfig() propose.Config {
 		UncommittedBytes: m.cfg.UncommittedBytes, ClientMessages: box.Propose, SystemMessages: box.System,
 		Shares:    m.cfg.Shares,
 		Replicate: m.replicate, Progress: progress{m}, Links: &m.net, Finisher: m.cfg.Tracer, Meter: m.meters.propose,
-		Metrics: proposeMetrics(m.cfg.Metrics), Logger: m.log.Named("propose"),
+		Metrics: proposeMetrics(m.cfg.Metrics), Logger: m.log.Named("propose"), Proposing: m.witness.Proposing,
 	}
 }
 
@@ -271,6 +273,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost, Marked: edges.marked,
 		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.logSpace.CheckpointWanted,
 		CheckpointsConfirmed: true, Applied: edges.applied, Stopping: m.stopping, Now: m.cfg.Clock,
+		Executed: m.witness.Executed,
 	})
 	return err
 }

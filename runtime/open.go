@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/runtime/acts"
 	"sluice/runtime/offline/restore"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/notice"
@@ -107,7 +108,7 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	cfg = cfg.withDefaults()
 	m := &Member{
 		cfg: cfg, log: cfg.Logger, meters: newMeters(cfg.TrailBytes, cfg.Clock), tokens: cfg.tokens(),
-		started: time.Now(),
+		started: time.Now(), witness: &acts.Witness{Events: cfg.Events},
 		volumes: cfg.newVolumes(), applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
 		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
 		stored: storedIndex{newAppliedIndex()},

@@ -78,6 +78,8 @@ type Config struct {
 	Ceilings map[string]int64
 	// Warning returns Value.Warning. It may be nil.
 	Warning func(name, value string) string
+	// RuleChanges describes the difference between two values of Rules. It may be nil.
+	RuleChanges func(old, now string) string
 }
 
 // Registry holds the settings of one member. Add is called before others use it; the other methods may be called by
@@ -225,13 +227,8 @@ func (r *Registry) ChangeIf(expected map[string]string, changes []Change, by str
 		old := s.get()
 		s.apply()
 		s.by, s.at = by, r.cfg.Now()
-		values := fmt.Sprintf(" from %s to %s", old, s.get())
-		if s.name == Rules {
-			values = ""
-		}
 		r.cfg.Logger.Info("setting changed", zap.String("setting", s.name),
-			zap.String("old", old), zap.String("new", s.get()), zap.String("by", by),
-			event.Field(event.Setting, "On {member}, %s was changed%s by %s.", s.name, values, by))
+			zap.String("old", old), zap.String("new", s.get()), zap.String("by", by), r.eventOf(s.entry, old))
 		v := r.value(s.entry)
 		if v.Warning != "" {
 			r.cfg.Logger.Warn("setting has no effect", zap.String("setting", v.Name), zap.String("reason", v.Warning))
@@ -239,6 +236,23 @@ func (r *Registry) ChangeIf(expected map[string]string, changes []Change, by str
 		out = append(out, v)
 	}
 	return out, nil
+}
+
+// eventOf returns the log field that records a change, unless the setting had that value already.
+func (r *Registry) eventOf(s *entry, old string) zap.Field {
+	now := s.get()
+	if now == old {
+		return zap.Skip()
+	}
+	e := event.New(event.Setting, "On {member}, %s was changed from %s to %s by %s.", s.name, old, now, s.by)
+	if s.name == Rules {
+		e = event.New(event.Setting, "On {member}, %s was changed by %s.", s.name, s.by)
+		if r.cfg.RuleChanges != nil {
+			e.Names = ": " + r.cfg.RuleChanges(old, now)
+		}
+	}
+	e.Client = s.by
+	return e.Repeatable(s.name + " " + event.Member).Field()
 }
 
 // step is a change that was checked.

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/calls"
 	"sluice/internal/httpmethod"
 	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
@@ -113,7 +114,7 @@ func Remote(cfg Config) http.Handler {
 				refuse(w, http.StatusUnauthorized, err)
 				return
 			}
-			by = cmp.Or(identified(), "root") + " from " + r.RemoteAddr
+			by = calls.Client{User: cmp.Or(identified(), "root"), Host: r.RemoteAddr}.String()
 		} else if r.Method == http.MethodPut && r.URL.Path == ArchiveBasePath {
 			refuse(w, http.StatusForbidden, errBaseSocketOnly)
 			return

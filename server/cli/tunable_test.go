@@ -142,7 +142,7 @@ func TestTuneAsRoot(t *testing.T) {
 			t.Errorf("%v: exit code %d, %q; want %d", x.args, code, stderr, x.code)
 		}
 	}
-	if got := p.setting("mailbox-backend"); got.Value != "5" || !strings.Contains(got.By, "root from 127.0.0.1") {
+	if got := p.setting("mailbox-backend"); got.Value != "5" || !strings.Contains(got.By, "the user root at 127.0.0.1") {
 		t.Errorf("changed as %+v", got)
 	}
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/event"
 	"sluice/runtime/address"
 	"sluice/runtime/reconfig"
 	"sluice/server/internal/calltrace"
@@ -80,6 +82,7 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	if err != nil {
 		return nil, err
 	}
+	s.recordChange(ctx, list, m.ID, map[bool]string{false: event.Added, true: event.AddedAsLearner}[learner])
 	return &pb.MemberAddResponse{
 		Header: s.clusterHeader(), Members: listed(list),
 		Member: &pb.Member{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: m.IsLearner},
@@ -150,10 +153,12 @@ func (s *clusterServer) MemberRemove(
 	if err := s.clusterAdmin(ctx); err != nil {
 		return nil, err
 	}
+	before := s.table().List()
 	list, err := s.change(ctx, members.Remove(r.ID))
 	if err != nil {
 		return nil, err
 	}
+	s.recordChange(ctx, before, r.ID, event.Removed)
 	return &pb.MemberRemoveResponse{Header: s.clusterHeader(), Members: listed(list)}, nil
 }
 
@@ -176,9 +181,13 @@ func (s *clusterServer) MemberUpdate(
 	if err != nil {
 		return nil, err
 	}
+	before, _ := s.table().Get(r.ID)
 	list, err := s.change(ctx, update)
 	if err != nil {
 		return nil, err
+	}
+	if after, _ := s.table().Get(r.ID); !slices.Equal(before.PeerURLs, after.PeerURLs) {
+		s.recordChange(ctx, list, r.ID, event.Updated)
 	}
 	return &pb.MemberUpdateResponse{Header: s.clusterHeader(), Members: listed(list)}, nil
 }

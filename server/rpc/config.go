@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/mem"
 
+	"sluice/internal/event"
 	"sluice/server/h2"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
@@ -90,6 +91,7 @@ type Config struct {
 	// BackupRole may take snapshots, and MaintenanceRole may compact, defragment, hash and disarm alarms.
 	BackupRole, MaintenanceRole string
 	Audit                       *audit.Log // nil audits nothing
+	Events                      *event.Log // gets the changes of members; may be nil
 
 	Writes  *h2.WriteLimit // queues writes within IncomingBytesMax; nil: none wait
 	Metrics *metrics.Metrics

@@ -12,6 +12,7 @@ import (
 
 	"sluice/internal/changed"
 	"sluice/runtime"
+	"sluice/runtime/acts"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
@@ -175,6 +176,9 @@ func (s *Server) identify(ctx context.Context, r *wire.Request) error {
 func (s *Server) submit(ctx context.Context, r *wire.Request, lane propose.Lane) (res wire.Result, err error) {
 	if c := clientconn.FromContext(ctx); c != nil {
 		r.From = c.Remote()
+	}
+	if acts.MayDestroy(r) {
+		r.Caller = callerOf(ctx)
 	}
 	if r.Trip == nil && s.cfg.Tracer != nil {
 		r.Trip = calltrace.TripOf(ctx)

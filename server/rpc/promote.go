@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/internal/event"
 	"sluice/runtime/reconfig"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
@@ -26,6 +27,7 @@ func (s *clusterServer) MemberPromote(
 	if err != nil {
 		return nil, err
 	}
+	s.recordChange(ctx, list, r.ID, event.Promoted)
 	return &pb.MemberPromoteResponse{Header: s.clusterHeader(), Members: listed(list)}, nil
 }
 

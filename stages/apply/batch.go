@@ -72,6 +72,7 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 // entry applies e and returns the time after it. Metrics and warnings cost the hot path one look at the clock.
 func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 	before, rights := s.store.Revision(), s.core.auth.Table()
+	earlier := len(s.store.PendingEvents())
 	kind, err := s.core.step(e, &s.req, &s.out)
 	if revision := s.store.Revision(); revision != before && wire.TraceOf(e.Data) != nil {
 		s.cfg.Revisions.Record(e.GetIndex(), revision)
@@ -89,6 +90,9 @@ func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 	end = tracing.Clock()
 	if kind == KindNone || kind == KindConfChange {
 		return end
+	}
+	if kind != KindPut && s.cfg.Executed != nil {
+		s.cfg.Executed(&s.req, s.store.PendingEvents()[earlier:], err)
 	}
 	took := time.Duration(end - start)
 	s.observe(kind, err, took)

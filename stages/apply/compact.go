@@ -11,7 +11,6 @@ import (
 	"github.com/dustin/go-humanize"
 	"go.uber.org/zap"
 
-	"sluice/internal/event"
 	"sluice/internal/pacer"
 	"sluice/internal/progress"
 	"sluice/mailbox"
@@ -385,8 +384,6 @@ func (s *Stage) compactionDurable(f finished) {
 		zap.String("current-db-size", humanize.Bytes(uint64(total))),
 		zap.Int64("current-db-size-in-use-bytes", inUse),
 		zap.String("current-db-size-in-use", humanize.Bytes(uint64(inUse))),
-		event.New(event.Job, "{member} compacted up to revision %d in %v.", f.revision,
-			now.Sub(f.begun).Round(time.Millisecond)).Keyed("compaction %d", f.revision).Field(),
 	)
 	s.cfg.Metrics.CompactionLast.Set(float64(now.Unix()))
 	s.cfg.Metrics.CompactionTotal.Observe(inMilliseconds(now.Sub(f.begun)))

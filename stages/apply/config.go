@@ -16,6 +16,7 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/courtesy"
+	"sluice/stages/wire"
 	"sluice/tracing"
 )
 
@@ -67,6 +68,9 @@ type Config struct {
 	// Applied is called with each entry and the revision after it, before the result is sent. last says that the entry
 	// ends a batch. It must not wait, and may be nil.
 	Applied func(e *raftpb.Entry, revision int64, last bool)
+	// Executed is called with each request other than a put, its changes of keys and its error, before the result is
+	// sent. It must not wait, nor change or keep its arguments. It may be nil.
+	Executed func(r *wire.Request, changes []wire.Event, err error)
 	// Image makes the v2 JSON that goes into disk snapshots.
 	Image func(*members.Table) []byte
 

@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/stages/wire"
 	"sluice/tracing"
 )
 
@@ -46,6 +47,9 @@ type Config struct {
 	Meter     *tracing.Stage
 	Metrics   Metrics
 	Logger    *zap.Logger // nil: nothing is logged
+	// Proposing is called on the caller's goroutine once a request has its ID, before raft can get it. It must not wait
+	// or keep the request, and may be nil.
+	Proposing func(*wire.Request)
 }
 
 func (c Config) withDefaults() Config {

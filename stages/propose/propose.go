@@ -177,6 +177,7 @@ func (s *Stage) prepare(ctx context.Context, r *wire.Request, now int64, req *re
 		return nil, err
 	}
 	r.ID = cl.id
+	s.announce(r)
 	data, err := s.encode(r)
 	if err != nil {
 		s.withdraw(ctx, cl, err)
@@ -188,6 +189,12 @@ func (s *Stage) prepare(ctx context.Context, r *wire.Request, now int64, req *re
 	}
 	req.id, req.entry, req.login = r.ID, &raftpb.Entry{Data: data}, r.Other.GetAuthenticate() != nil
 	return cl, nil
+}
+
+func (s *Stage) announce(r *wire.Request) {
+	if s.cfg.Proposing != nil {
+		s.cfg.Proposing(r)
+	}
 }
 
 // share says in req who takes turns for r. It returns the rule that has let r through, whose place r has until it
@@ -232,6 +239,7 @@ func (s *Stage) SubmitAs(ctx context.Context, term uint64, r *wire.Request) erro
 		return err
 	}
 	r.ID = s.ids.next()
+	s.announce(r)
 	data, err := s.encode(r)
 	if err != nil {
 		return err

@@ -92,6 +92,16 @@ type Request struct {
 	// Trip is where propose writes what it saw of the request, for the handler that waits for it; nil for one that
 	// is not told of. It is never encoded, and a decoder leaves it nil.
 	Trip *tracing.Trip
+
+	// Caller is set for a client's request that may destroy data. It is never encoded, and a decoder leaves it zero.
+	Caller Caller
+}
+
+// Caller describes the client of a request, apart from its user.
+type Caller struct {
+	Host        string    // never empty for a client
+	Certificate string    // the common name, if it has one
+	Connected   time.Time // when its connection was accepted
 }
 
 // CompactionRequest is etcdserverpb.CompactionRequest.

@@ -15,6 +15,7 @@ import (
 	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/internal/clientconn"
@@ -72,10 +73,11 @@ func (d *Daemon) memberConfig() runtime.Config {
 	cfg.Network, cfg.Neighbours, cfg.Tracer = d.network, d.peerClient, d.tracer
 	d.settings = settings.New(settings.Config{
 		Logger: d.log, Origin: d.origin, Ceilings: d.memory.Ceilings, Warning: d.settingWarning,
+		RuleChanges: shares.Changes,
 	})
 	cfg.Settings, cfg.RepairTransport = d.settings, d.newRepairTransport()
 	cfg.Conditions, cfg.Auto, cfg.Audit = &d.conditions, d.autoOptions(), d.audit.Automatic
-	cfg.Clock, cfg.CPU = d.machine.Clock, d.machine.CPU
+	cfg.Clock, cfg.CPU, cfg.Events = d.machine.Clock, d.machine.CPU, d.events
 	cfg.Disk, cfg.SegmentBytes = d.machine.Disk, d.machine.SegmentBytes
 	sizeMember(&cfg, &d.memory)
 	if d.cfg.EnableTracing && d.cfg.Trace.RingBytes == 0 {
@@ -89,6 +91,7 @@ func (d *Daemon) memberConfig() runtime.Config {
 func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	c, m := d.cfg, memberAdapter{d.member}
 	services := rpcConfig(c, d.log, d.metrics, d.tracer)
+	services.Events = d.events
 	services.Requests, services.ResponseBytesMax = d.member.Requests(), d.memory.ResponseBytes
 	if d.memory.Limit.Hard > 0 { // large requests are mostly pending writes, or about to become so
 		services.IncomingBytesMax = d.member.PendingBytesMax

@@ -89,6 +89,9 @@ func (s *Store) Revision() int64 { return s.rev }
 // CompactRevision returns the last compaction revision, -1 before any.
 func (s *Store) CompactRevision() int64 { return s.compactRev }
 
+// PendingEvents returns the events that TakeEvents would, and keeps them.
+func (s *Store) PendingEvents() []wire.Event { return s.events }
+
 // TakeEvents returns the events since the last call, in order. They belong to the caller: their bytes are
 // shared with the backend's buffer and never change.
 func (s *Store) TakeEvents() []wire.Event {
