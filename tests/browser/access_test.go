@@ -146,13 +146,7 @@ func TestPageShowsAClusterWithAnEtcdMember(t *testing.T) {
 func TestEndOfALoginClearsWhatItFetched(t *testing.T) {
 	needBrowser(t)
 	d := testkit.StartMember(t, "--bcrypt-cost=4", "--monitor-role=mon")
-	etcdctl := func(commands ...string) {
-		for _, command := range commands {
-			_, err := testkit.Etcdctl(t.Context(), d, strings.Fields(command)...)
-			testkit.Check(t, err)
-		}
-	}
-	etcdctl("put /payroll/x v", "user add root:p", "user grant-role root root", "user add mon:p", "role add mon",
+	etcdctl(t, d, "put /payroll/x v", "user add root:p", "user grant-role root root", "user add mon:p", "role add mon",
 		"user grant-role mon mon", "auth enable")
 	b := open(t, d.Client+"/pipeline#storage")
 	mustAwait(t, b, `!byID("login").hidden`)

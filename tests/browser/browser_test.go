@@ -159,6 +159,14 @@ func mustAwait(t *testing.T, b *tab, condition string) {
 	}
 }
 
+// check fails the test unless a script's value is true.
+func check(t *testing.T, b *tab, what, script string) {
+	t.Helper()
+	if !eval[bool](t, b, script) {
+		t.Errorf("not true: %s; the page says:\n%s", what, text(t, b, "body"))
+	}
+}
+
 // look is how a page is shown.
 type look struct {
 	name          string

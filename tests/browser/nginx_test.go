@@ -23,7 +23,8 @@ import (
 )
 
 // startNginx starts the reverse proxy of tests/clients in front of d, with one of nginx's variables as the Host header.
-func startNginx(t *testing.T, d *process.Daemon, port, host string, secure bool) {
+// Directives apply to its whole server.
+func startNginx(t *testing.T, d *process.Daemon, port, host string, secure bool, directives ...string) {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	testkit.Check(t, err)
@@ -40,6 +41,7 @@ func startNginx(t *testing.T, d *process.Daemon, port, host string, secure bool)
 		write(t, filepath.Join(dir, "own.pem"), string(own.CertPEM)+string(own.KeyPEM))
 		listen += " ssl; ssl_certificate own.pem; ssl_certificate_key own.pem"
 	}
+	listen = strings.Join(append([]string{listen}, directives...), "; ")
 	server := "server " + strings.TrimPrefix(d.Client, "http://") + ";"
 	file := filepath.Join(dir, "nginx.conf")
 	write(t, file, strings.NewReplacer("LISTEN", listen, "SERVERS", server, "HOST", "$"+host).Replace(string(template)))

@@ -113,6 +113,10 @@ func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, p.Cluster(r.Context()))
 }
 
+// noLoginBehindPassword replaces the login form, whose token could not reach the member.
+const noLoginBehindPassword = "A login cannot pass a proxy that asks for a password, because both need the " +
+	"Authorization header. Let the proxy use a session cookie, or open the page on a client URL."
+
 // guarded applies the access rules of the page's data, which names no keys.
 func (p *Pipeline) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -122,7 +126,14 @@ func (p *Pipeline) guarded(next http.Handler) http.Handler {
 		}
 		if p.cfg.Allowed != nil {
 			token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+			_, _, basic := r.BasicAuth()
+			if basic { // a proxy has passed on its own password, which must not be looked up or logged as a token
+				token = ""
+			}
 			if err := p.cfg.Allowed(r.Context(), token); err != nil {
+				if basic {
+					w.Header().Set("Sluice-No-Login", noLoginBehindPassword)
+				}
 				w.Header().Set("WWW-Authenticate", "Bearer")
 				http.Error(w, "a token of a user with the root role is required: "+err.Error(), http.StatusUnauthorized)
 				return

@@ -1,13 +1,11 @@
 // The advice and the gates.
 
 // pipeline.json names no key, so the culprit's prefix needs a request of its own, like the usage table.
-const keyed = { advice: null, token: null };
+const keyed = { advice: null };
 
 const revealCulprit = throttled(async () => {
-  const { token } = session;
-  if (!session.hasAdmin || usageDenied === token) return;
   try {
-    Object.assign(keyed, { advice: (await (await get("admin/cluster")).json()).pipeline.advice, token });
+    if (await seesKeys()) keyed.advice = (await readJSON(await get("admin/cluster"))).pipeline.advice;
   } catch {
     keyed.advice = null; // the line without the prefix stays
   }
@@ -16,7 +14,7 @@ const revealCulprit = throttled(async () => {
 // withKeys returns the live advice with its prefix and the rule for it, once they have arrived.
 function withKeys(advice) {
   if (advice.culprit) revealCulprit(USAGE_POLL);
-  if (!advice.culprit || keyed.token !== session.token) keyed.advice = null;
+  else keyed.advice = null;
   if (!keyed.advice || !keyed.advice.culprit) return advice;
   const evidence = advice.evidence.map((text) => text === advice.culprit ? keyed.advice.culprit : text);
   return advice.client && keyed.advice.client ? keyed.advice : { ...advice, evidence };

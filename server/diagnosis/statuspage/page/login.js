@@ -2,7 +2,10 @@
 
 const LOGIN_POLL = 10000; // ms between two checks whether authentication is still enabled
 
-// showLogin handles the status 401. It shows the form, unless the member has said why no login can work here.
+// asksForLogin tells the member's own refusal from that of a proxy.
+function asksForLogin({ status, headers }) { return status === 401 && headers.get("WWW-Authenticate") === "Bearer"; }
+
+// showLogin shows the form, unless the member has said why no login can work here.
 async function showLogin(response) {
   const impossible = response.headers.get("Sluice-No-Login"), denied = /denied/.test(await response.text());
   const reason = impossible || session.token && (denied ? "This user does not have the root role." : "The login has ended, as it does after a restart or a change of users. Log in again.");
@@ -27,16 +30,18 @@ async function authenticate(event) {
   event.preventDefault();
   const body = JSON.stringify({ name: byID("user").value, password: byID("password").value });
   try {
-    const response = await fetch("v3/auth/authenticate", { method: "POST", body, cache: "no-store", credentials: "omit" });
+    const response = await send("v3/auth/authenticate", { method: "POST", body }, 60000);
     if (response.status === 404) throw new Error("This address has no login: open the page on a client URL.");
-    const result = await response.json();
-    if (!response.ok && !/authentication is not enabled/.test(result.message)) throw new Error(result.message || "The login was refused.");
+    const result = await readJSON(response).catch((e) => {
+      if (!/authentication is not enabled/.test(e.message)) throw e;
+      return {};
+    });
     session.token = result.token || "";
     byID("password").value = "";
     put(byID("login-error"), "");
     ask();
   } catch (e) {
-    put(byID("login-error"), e.message);
+    put(byID("login-error"), reasonOf(e));
   }
 }
 

@@ -72,13 +72,12 @@ async function ask() {
   let cluster = null, failure = null;
   try {
     const response = await get("pipeline.json", 5000);
-    if (response.status === 401) {
+    if (asksForLogin(response)) {
       await showLogin(response);
       if (!document.hidden) next(LOGIN_POLL);
       return;
     }
-    if (!response.ok) throw new Error((await response.text()).slice(0, 200));
-    cluster = withCurrentFigures(await response.json());
+    cluster = withCurrentFigures(await readJSON(response));
   } catch (e) {
     failure = e;
   } finally {
@@ -101,7 +100,7 @@ function showNoResponse() { pulse("lost", "no response" + (state.last ? " for " 
 function fail(e) {
   showNoResponse();
   if (++state.failures < SILENT_AFTER && e.name !== "TimeoutError") return;
-  showOld(e.name === "TimeoutError" ? "the request timed out" : e.name === "TypeError" ? "the connection failed" : e.message.trim());
+  showOld(reasonOf(e));
 }
 
 // showOld dims everything, because this page's member does not respond.

@@ -35,7 +35,7 @@ const pollTop = throttled(async () => {
       top.keys_hidden && "Key prefixes need the root role and a client URL."];
   } catch (e) {
     byID("clients").replaceChildren();
-    notes = ["The load is not known: " + e.message];
+    notes = ["The load is not known: " + reasonOf(e) + "."];
   }
   put(byID("clients-note"), notes.filter(Boolean).join(" "));
 });

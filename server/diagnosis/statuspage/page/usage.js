@@ -1,35 +1,26 @@
 // Usage by prefix. Key names are not part of pipeline.json, so the table has its own request, which only client URLs serve.
 
 const USAGE_POLL = 5000; // ms between two requests
-let usageDenied = null; // the token that may not see key names; every further request would be logged as a denial
 
 const pollUsage = throttled(async () => {
   let note;
   try {
-    const { token } = session, response = await get("admin/usage");
-    if (response.status === 404) {
-      session.hasAdmin = false;
-      return;
-    }
-    if (response.status === 401) {
-      usageDenied = token;
-      return;
-    }
-    const report = await response.json();
-    if (!response.ok) throw new Error(report.error);
+    if (!await seesKeys()) return;
+    const report = await readJSON(await get("admin/usage"));
     showUsage(report);
     note = "A row includes the indented rows below it. Compaction removes history." +
       (report.recent_seconds ? " Writes are averaged over the last " + duration(1e6 * report.recent_seconds) + "." : "") +
       (report.truncated ? " Small rows are left out: see sluice usage." : "");
   } catch (e) {
-    note = "The table is out of date: " + e.message;
+    if (e.status === 401) session.seesKeys = null; // the user's roles may have changed
+    note = "The table is out of date: " + reasonOf(e) + ".";
   }
   put(byID("usage-note"), note);
 });
 
 function updateUsage() {
   if (!session.hasAdmin) put(byID("usage-note"), "Key names are shown only on a client URL.");
-  else if (usageDenied === session.token) put(byID("usage-note"), "Key names need the root role.");
+  else if (session.seesKeys === false) put(byID("usage-note"), "Key names need the root role.");
   else pollUsage(USAGE_POLL);
 }
 
