@@ -45,7 +45,7 @@ func TestChartKeepsABoundedHistoryOfAllCalls(t *testing.T) {
 	check("earlier calls do not count", `poll(17, 100);`+latest, "~98 ms, ~130 ms")
 	check("a second without calls", `poll(17, 0);`+latest, "–, –")
 	check("a restarted member", `cluster = structuredClone(cluster);
-		cluster.members[0].figures.latencies.fill(0); poll(11, 100);`+latest, "~1.5 ms, ~2.0 ms")
+		cluster.members[0].figures.latencies.fill(0); poll(11, 100);`+latest, "~1.5 ms, ~2 ms")
 	check("the line has a gap", `String(document.querySelector("#chart .p99").getAttribute("d").match(/M/g))`, "M,M")
 	check("only the last minutes are kept", `for (let i = 0; i < 1000; i++) poll(11, 1); String(timeline.live.length)`, "300")
 	check("the history comes before them", `const at = new Date(clock - clock % 60000 - 20 * 60000).toISOString();

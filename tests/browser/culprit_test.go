@@ -1,6 +1,7 @@
 package browser
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,16 +15,9 @@ import (
 	"sluice/tests/testkit/need"
 )
 
-func TestPageNamesAnExpensiveClientAndItsKeysOnlyWhereItMay(t *testing.T) {
-	if _, err := browser(); err != nil {
-		need.SkipMissing(t, err)
-	}
-	const prefix = "<img src=private>/"
-	metricsURL := "http://" + need.Address(t)
-	c := cluster(t, func(c *process.Cluster) { c.Members[0].Extra = []string{"--listen-metrics-urls=" + metricsURL} })
-	client, err := c.Members[0].Connect()
-	testkit.Check(t, err)
-	t.Cleanup(func() { _ = client.Close() })
+// fill puts 20,000 keys.
+func fill(t *testing.T, client *clientv3.Client, prefix string) {
+	t.Helper()
 	for i := range 200 {
 		var puts []clientv3.Op
 		for key := range 100 {
@@ -32,6 +26,38 @@ func TestPageNamesAnExpensiveClientAndItsKeysOnlyWhereItMay(t *testing.T) {
 		_, err := client.Txn(t.Context()).Then(puts...).Commit()
 		testkit.Check(t, err)
 	}
+}
+
+func TestIncidentNamesAHeavyReaderAndPrintsARuleThatTheMemberAccepts(t *testing.T) {
+	needBrowser(t)
+	d := testkit.StartMember(t)
+	client := testkit.Connect(t, d)
+	fill(t, client, "pods/")
+	b := open(t, d.Client+"/pipeline")
+	lists := slices.Repeat([]clientv3.Op{clientv3.OpGet("pods/", clientv3.WithPrefix())}, 20)
+	stop := every(0, func(ctx context.Context) { _, _ = client.Txn(ctx).Then(lists...).Commit() })
+	t.Cleanup(stop)
+	const cause = `Caused by 127\.0\.0\.1.*, on the prefix "?pods/`
+	awaitText(t, b, "#incidents", cause)
+	click(t, b, "#incidents li:first-child button")
+	awaitText(t, b, "#minute-calls", cause)
+	awaitText(t, b, "#advice-command", `sluice tune .*prefix="pods/":read-bytes-per-second=\d+KiB`)
+	stop()
+	run(t, text(t, b, "#advice-command"))
+	if rules := run(t, "sluice tune --rules --data-dir "+d.Dir); !strings.Contains(rules, "read-bytes-per-second") {
+		t.Errorf("after the printed command, the rules are:\n%s", rules)
+	}
+}
+
+func TestPageNamesAnExpensiveClientAndItsKeysOnlyWhereItMay(t *testing.T) {
+	if _, err := browser(); err != nil {
+		need.SkipMissing(t, err)
+	}
+	const prefix = "<img src=private>/"
+	metricsURL := "http://" + need.Address(t)
+	c := cluster(t, func(c *process.Cluster) { c.Members[0].Extra = []string{"--listen-metrics-urls=" + metricsURL} })
+	client := testkit.Connect(t, c.Members[0])
+	fill(t, client, prefix)
 	var load sync.WaitGroup
 	t.Cleanup(load.Wait)
 	load.Go(func() {

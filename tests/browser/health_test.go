@@ -23,7 +23,7 @@ func TestPageShowsRedundancyAndMemberStates(t *testing.T) {
 		awaitText(t, b, selector, pattern)
 	}
 	await("#health", `up to 1 more failure\s+3 of 3 voters live, 1 in an unknown state`)
-	await("#health [data-name=m1]", `(voter|leader)\s+healthy\s+\d+ (s|min)\s.*\d+ s ago$`)
+	await("#health [data-name=m1]", `(voter|leader)\s+healthy\s+[\d.]+ (s|min)\s.*\d+ s ago$`)
 	await("#health [data-name=m2]", `(voter|leader)\s+healthy\s.*\soff$`)
 	await("#health [data-name=m3]", `etcd-3.7.4\s+(voter|leader)\s+unknown\s+unknown\s+unknown`)
 	b.as(t, look{"pipeline-mixed-phone", 390, 844, true, "dark"})

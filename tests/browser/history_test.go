@@ -85,7 +85,7 @@ func TestChosenMinuteShowsItsFlowAdviceAndTracesInJaeger(t *testing.T) {
 	click(t, b, `#ranges [data-range="168h"]`)
 	mustAwait(t, b, `Date.parse(past.history.to) - Date.parse(past.history.from) >= 7 * 86400e3`)
 	eval[bool](t, b, `byID("chart").dispatchEvent(new MouseEvent("click", { clientX: 0 }))`)
-	awaitText(t, b, "#chosen-text", `show the minute of`)
+	awaitText(t, b, "#chosen-text", `^The past minute of .* As m1 saw it`)
 	for _, fault := range b.faults() {
 		t.Error(fault)
 	}

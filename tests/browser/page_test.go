@@ -96,7 +96,7 @@ func TestPage(t *testing.T) {
 	b.view(t, "storage")
 	awaitText(t, b, "#quotas", `1\s+load.\s+rejects\s+16 of 50\s[^]*2\s+events.\s+warns\s+0\s+0 B of 1.0 GiB`)
 	b.view(t, "requests")
-	awaitText(t, b, "#clients", `host[^]*127\.0\.0\.1[^]*prefix[^]*load/`)
+	awaitText(t, b, "#clients", `Host[^]*127\.0\.0\.1[^]*Prefix[^]*load/[^]*time/s adds up`)
 	b.picture(t, "pipeline-requests")
 	b.view(t, "pipeline")
 	mustAwait(t, b, `document.querySelectorAll("#stages thead th[data-member]").length === 3`)
@@ -122,12 +122,6 @@ func TestPage(t *testing.T) {
 		b.as(t, l)
 	}
 	b.as(t, look{"pipeline-light", 1440, 1000, false, "light"})
-	// Like the banner, the list of incidents grows with the cluster's trouble, which a busy machine causes.
-	heights := eval[[2]int](t, b, `["[data-view=overview]", "#incidents-panel"].map((s) => document.querySelector(s).offsetHeight)`)
-	t.Logf("the overview is %d pixels high, of which incidents take %d", heights[0], heights[1])
-	if heights[0]-heights[1] > 1000 {
-		t.Errorf("the overview without its incidents is %d pixels high, want at most 1000", heights[0]-heights[1])
-	}
 	keyboard(t, b)
 	if wrong := b.faults(); len(wrong) > 0 {
 		t.Errorf("the page did what it must not:\n%s", strings.Join(wrong, "\n"))

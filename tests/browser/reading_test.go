@@ -82,7 +82,11 @@ func TestQuorumHasOneMeaningAndSettingsShowHowToChangeThem(t *testing.T) {
 	if strings.Contains(text(t, b, "#stages"), "quorum") {
 		t.Error("Stages calls a figure quorum, which is a step of the Overview")
 	}
-	awaitText(t, b, "#settings", `mailbox-propose\s+4096\s+99\s+4096`)
+	awaitText(t, b, "#settings", `mailbox-propose\s+4096\s+99\s+4096\s+4096\s+MEMBERS DIFFER`)
+	const marked = `[...document.querySelectorAll("#settings :is(mark, .tag)")].map((e) => e.textContent).join()`
+	if got := eval[string](t, b, marked); got != "99,members differ" {
+		t.Errorf("the settings have the marks %q", got)
+	}
 	shown, listed := text(t, b, "#settings-panel"), run(t, "sluice tune --data-dir "+c.Members[0].Dir)
 	for line := range strings.Lines(listed) {
 		name, _, _ := strings.Cut(line, " ")
@@ -91,7 +95,7 @@ func TestQuorumHasOneMeaningAndSettingsShowHowToChangeThem(t *testing.T) {
 		}
 	}
 	run(t, strings.Replace(text(t, b, "#settings-command"), "NAME=VALUE", "mailbox-propose=77", 1))
-	awaitText(t, b, "#settings", `mailbox-propose\s+77\s+77\s+77`)
+	awaitText(t, b, "#settings", `mailbox-propose\s+77\s+77\s+77\s+4096\s*\n`)
 }
 
 func TestNarrowWindowsHideAndOverprintNothing(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"sluice/internal/httpmethod"
+	"sluice/runtime/settings"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/runbooks"
 	"sluice/server/internal/browser"
@@ -48,13 +49,25 @@ func newPage() page {
 	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g, QUOTA_WARN = %g;\n",
 		findings.SlowAbove.Microseconds(), findings.StuckAbove.Microseconds(), findings.TinyMailbox,
 		findings.FullMailboxShare, findings.QuotaWarn)
-	script := joinScripts("words") + thresholds + joinScripts("fetch", "login", "levels", "findings", "capacity", "map",
-		"steps", "chart", "history", "table", "settings", "lists", "top", "advice", "memory", "health", "usage", "quotas",
-		"views", "page")
+	script := joinScripts("words") + thresholds + settingDefaults() + joinScripts("fetch", "login", "levels", "findings",
+		"capacity", "map", "steps", "chart", "history", "minute", "table", "settings", "lists", "top", "advice", "memory",
+		"health", "usage", "quotas", "views", "page")
 	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
 	text = strings.Replace(text, "/*script*/", script, 1)
 	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +
 		"; script-src " + hash(script) + "; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"}
+}
+
+// settingDefaults declares the defaults of the settings that the page lists, spelled as members report their values.
+func settingDefaults() string {
+	defaults := map[string]string{}
+	for s := range settings.All() {
+		if s.Tunable && s.Type.Numeric() {
+			defaults[s.Name] = s.Type.Format(s.DefaultNumber())
+		}
+	}
+	object, _ := json.Marshal(defaults) // strings only
+	return "const DEFAULTS = " + string(object) + ";\n"
 }
 
 func joinScripts(names ...string) (joined string) {

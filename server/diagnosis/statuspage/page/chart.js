@@ -5,6 +5,8 @@ const LIVE_SPAN = 300000; // ms
 const CHART = { height: 124, left: 48, top: 12, bottom: 18, spanMin: 30000 }; // pixels, and ms
 const POLL_GAP = 3000; // ms between two polls from which the member was not responding
 const MINUTE = 60000;
+const LABEL_STEPS = [1 / 6, 0.5, 1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1440, 2880, 5760].map((n) => n * MINUTE);
+const LABEL_WIDTH = 64; // pixels
 
 const timeline = {
   now: 0, // by the member's clock
@@ -77,6 +79,16 @@ function bands(points) {
     ...(past.chosen ? [{ from: past.chosen, to: past.chosen + MINUTE, kind: "chosen", text: "The chosen minute" }] : [])];
 }
 
+// timeLabels returns round local times, as many as fit, with their texts. Midnight has its date.
+function timeLabels(from, end, width) {
+  const step = LABEL_STEPS.find((ms) => ms * width >= LABEL_WIDTH * (end - from)) || end - from, labels = [];
+  for (let local = Math.ceil((from + zoneOffset(from)) / step) * step; local <= end + zoneOffset(end); local += step) {
+    const at = local - zoneOffset(local - zoneOffset(from)), date = new Date(at);
+    labels.push([at, local % (1440 * MINUTE) ? clockTime(date, step < MINUTE ? "medium" : "short") : dayOf(date)]);
+  }
+  return labels;
+}
+
 function drawChart() {
   const chart = byID("chart"), width = chart.clientWidth, points = chartPoints(), floor = CHART.height - CHART.bottom;
   if (width === 0 || !timeline.now) return; // another view is shown
@@ -91,24 +103,37 @@ function drawChart() {
     width: Math.max(2, x(b.to) - x(b.from)).toFixed(1), height: floor - CHART.top }, make("title", {}, b.text)));
   for (let power = low; power <= high; power++) {
     parts.push(make("path", { class: "grid", d: `M${CHART.left} ${y(10 ** power)}H${x(end)}` }),
-      make("text", { x: CHART.left - 6, y: y(10 ** power), dy: 4, "text-anchor": "end" }, duration(10 ** power).replace(".0", "")));
+      make("text", { x: CHART.left - 6, y: y(10 ** power), dy: 4, "text-anchor": "end" }, duration(10 ** power)));
+  }
+  for (const [at, text] of timeLabels(from, end, width - CHART.left)) {
+    parts.push(make("path", { class: "grid", d: `M${x(at)} ${CHART.top}V${floor + 4}` }), make("text",
+      { class: "time", x: Math.min(x(at), width - 26), y: CHART.height - 2, "text-anchor": "middle" }, text));
   }
   const events = past.history ? past.history.events.filter((e) => Date.parse(e.at) >= from) : [];
   replaceItems(chart, [...parts,
-    make("text", { x: CHART.left, y: CHART.height - 2 }, dateTime(from)),
-    make("text", { x: x(end), y: CHART.height - 2, "text-anchor": "end" }, dateTime(end)),
     ...[...events.filter((e) => e.kind !== "election"), ...events.filter((e) => e.kind === "election")] // which stay on top
       .map((e) => make("path", { class: "mark", "data-kind": e.kind, d: `M${x(Date.parse(e.at))} ${e.kind === "election" ? floor : 8}V8l-4 -7h8l-4 7` }, make("title", {}, eventText(e)))),
     make("path", { class: "p99", d: linePath(points, "p99", x, y) }), make("path", { class: "p50", d: linePath(points, "p50", x, y) })]);
-  const latest = past.minute ? { p50: past.minute.p50_us, p99: past.minute.p99_us } : timeline.live.at(-1) || {};
+  const latest = past.chosen ? { p50: past.minute?.p50_us, p99: past.minute?.p99_us } : timeline.live.at(-1) || {};
   put(byID("chart-p50"), latest.p50 ? estimate(latest.p50) : "–");
   put(byID("chart-p99"), latest.p99 ? estimate(latest.p99) : "–");
 }
 
-// minuteAt returns the minute under a pointer. Where a point stands for several minutes, that is the worst of them.
-function minuteAt(event) {
-  const box = byID("chart").getBoundingClientRect(), share = (event.clientX - box.left - CHART.left) / (box.width - CHART.left - 6);
-  const at = Math.min(timeline.from + Math.max(share, 0) * (timeline.end - timeline.from), timeline.now);
-  const point = chartPoints().find((p) => p.minute && p.from <= at && at < p.to);
-  return point ? point.minute : Math.floor(at / MINUTE) * MINUTE;
+// pointedAt returns the time, the point and the minute under a pointer. Of a point's minutes, that is the worst.
+function pointedAt({ clientX }) {
+  const box = byID("chart").getBoundingClientRect();
+  const share = Math.max(0, (clientX - box.left - CHART.left) / (box.width - CHART.left - 6));
+  const at = Math.min(timeline.from + share * (timeline.end - timeline.from), timeline.now);
+  const point = chartPoints().find((p) => p.from <= at && at < p.to);
+  return { at, point, minute: point?.minute || startOfMinute(at) };
 }
+
+function readout(event) {
+  const { at, point, minute } = pointedAt(event), time = point?.minute || at;
+  const band = bands(chartPoints()).find((b) => b.kind !== "chosen" && b.from <= time && time < b.to);
+  const figures = point?.p50 ? `p50 ${estimate(point.p50)}, p99 ${estimate(point.p99)}. ` : band ? "" : "No calls.";
+  return (point && !point.minute ? dateTime(at) : minuteText(minute)) + " · " + figures + (band?.text || "");
+}
+
+byID("chart").addEventListener("pointermove", (event) => put(byID("chart-readout"), readout(event)));
+byID("chart").addEventListener("pointerleave", () => put(byID("chart-readout"), ""));

@@ -4,13 +4,6 @@ const STATE_LEVELS = { healthy: "ok", behind: "warn", unknown: "none", fenced: "
 
 function plural(n, noun) { return n + " " + noun + (n === 1 ? "" : "s"); }
 
-function span(seconds) {
-  for (const [unit, size] of [["d", 86400], ["h", 3600], ["min", 60]]) {
-    if (seconds >= 2 * size) return Math.floor(seconds / size) + " " + unit;
-  }
-  return Math.floor(seconds) + " s";
-}
-
 function ago(seconds) { return span(seconds) + " ago"; }
 
 // jobCell returns the text and the level for a member's scrubs or backups.

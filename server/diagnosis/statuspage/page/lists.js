@@ -33,12 +33,23 @@ function updateSlow(members) {
     previous = item;
   }
   byID("slow-none").hidden = list.children.length > 0;
+  const uptimes = members.filter((m) => m.figures).map((m) => m.name + " " + ago(m.figures.up_s));
+  put(byID("slow-none"), "No request has been slower than --trace-slow since the members started (" +
+    uptimes.join(", ") + "). For earlier ones, choose a minute in the Overview.");
   byID("slow-legend").hidden = all.length === 0;
   const used = new Set(all.flatMap((r) => r.parts.map((p) => p.name)));
-  byID("slow-legend").replaceChildren(...[...used].map((name) => { const i = make("i", {}); i.style.setProperty("--c", partColor(name)); return make("span", {}, i, partLabel(name)); }));
+  byID("slow-legend").replaceChildren(...[...used].map((name) => make("span", {}, ...drawPart(name))));
   const stripes = make("i", { "data-guilty": "true" });
   stripes.style.setProperty("--c", "var(--c-other)");
   byID("slow-legend").append(make("span", {}, stripes, "stripes: the main cause"));
+}
+
+// drawPart returns a part's colour, name and meaning.
+function drawPart(name) {
+  const color = make("i", {});
+  color.style.setProperty("--c", partColor(name));
+  const meaning = PART_MEANINGS[name] ? ": " + PART_MEANINGS[name] : "";
+  return [color, partLabel(name), make("span", { class: "quiet" }, meaning)];
 }
 
 // guiltyParts are those to blame. What was slow on another member shows here as the longest wait for it.
@@ -66,12 +77,9 @@ function drawSlow(r) {
   const summary = make("summary", {}, make("span", { class: "at quiet" }, dateTime(Date.parse(r.at))),
     make("span", {}, r.method.slice(r.method.lastIndexOf("/") + 1), make("span", { class: "quiet" }, " on " + r.member)),
     make("span", { class: "took" }, us(r.took_ns)), blame, fall);
-  const rows = r.parts.map((p) => {
-    const i = make("i", {});
-    i.style.setProperty("--c", partColor(p.name));
-    return make("tr", {}, make("td", {}, i, partLabel(p.name)), make("td", { class: "num" }, us(p.start_ns)), make("td", { class: "num" }, us(p.took_ns)),
-      make("td", { class: "num" }, Math.round(100 * p.took_ns / r.took_ns) + " %"), make("td", { class: "num" }, p.depth ? String(p.depth) : ""), make("td", { class: "num" }, p.count ? String(p.count) : ""));
-  });
+  const rows = r.parts.map((p) => make("tr", {}, make("td", {}, ...drawPart(p.name)),
+    ...[us(p.start_ns), us(p.took_ns), Math.round(100 * p.took_ns / r.took_ns) + " %", p.depth || "", p.count || ""]
+      .map((cell) => make("td", { class: "num" }, cell))));
   const head = make("tr", {}, ...["part", "start", "duration", "share", "queue depth", "batch size"].map((t, i) => make("th", { scope: "col", class: i ? "num" : "" }, t)));
   const about = [r.code, r.client, r.user, r.index ? "index " + r.index : "", r.revision ? "revision " + r.revision : "", r.bytes ? bytes(r.bytes) : ""].filter(Boolean).join(" · ");
   const trace = r.trace ? [" · trace ", r.trace_url ? newTab(r.trace_url, r.trace) : r.trace] : [];

@@ -42,6 +42,7 @@ function drawNode(layout, name, members) {
   const sub = make("text", { class: "sub", x: x + 10, y: y + height / 2 + 15 });
   const g = make("g", { "data-stage": name }, make("rect", { class: "box", x, y, width, height, rx: name === "clients" ? 20 : 10 }),
     make("text", { class: "name", x: x + 10, y: y + height / 2 - 3 }, name === "peer" ? "network and peers" : name), sub);
+  g.append(make("title", {}, Object.fromEntries(STAGES)[name] || "receives requests, serves reads and responds"));
   const pitch = Math.min(TANK.pitch, width / 4 / members.length);
   const fills = (["clients", "rpc"].includes(name) ? [] : members).map((m, i) => {
     const tank = { x: x + width - 7 - (members.length - i) * pitch, y: y + TANK.margin, width: pitch * TANK.width / TANK.pitch, rx: 2 };
@@ -92,12 +93,16 @@ function updateTanks(name, members) {
 
 function boxOfStep(step) { return GROUP_BOXES[step.group] || step.group; }
 
+function timeInBox(name, request) {
+  return (request?.steps || []).filter((s) => boxOfStep(s) === name).reduce((sum, s) => sum + s.mean_us, 0);
+}
+
 // boxTime describes the mean request's time in a box.
 function boxTime(name, request, rate) {
   if (AFTER_RESPONSE.includes(name)) return rate > 0 ? "background" : "idle";
   if (!request) return "–";
   if (name === "clients") return duration(request.mean_us);
-  const us = request.steps.filter((s) => boxOfStep(s) === name).reduce((sum, s) => sum + s.mean_us, 0);
+  const us = timeInBox(name, request);
   return us > 0 ? duration(us) + " · " + percent(us / request.mean_us) : "no wait";
 }
 
@@ -106,16 +111,20 @@ function updateMap({ members, mean_request: request, past: minute }) {
   if (drawn.members !== names || drawn.layout !== layout) drawMap(layout, members);
   Object.assign(drawn, { members: names, layout });
   const calls = minute ? (minute.reads || 0) + (minute.writes || 0) : members.filter(counted).reduce((sum, m) => sum + m.figures.load.n / Math.max(m.figures.window_s, 1), 0);
-  put(byID("map-legend"), (request ? "Mean time per request, at " + count(calls) + " a second. " : "") + (minute ? "" : "Bars: mailboxes of " + names + "."));
-  const longest = longestStep(request), told = [];
+  const unknown = minute === NO_RECORD, told = [];
+  put(byID("rate"), unknown ? "" : count(calls) + " requests a second");
+  put(byID("map-legend"), "Each box is a stage, with the time that the mean request spends in it." +
+    (minute ? "" : " Its bars show how full its mailboxes (input queues) are on " + names + "."));
+  const longest = Math.max(...Object.keys(layout.places).map((name) => timeInBox(name, request)));
   for (const name in layout.places) {
     const node = drawn.nodes[name], { level, rate, held, holder } = updateTanks(name, members);
     mark(node.g, "data-level", level);
-    mark(node.g, "data-longest", String(Boolean(longest) && boxOfStep(longest) === name));
-    put(node.sub, held > STUCK ? holder + " stuck " + duration(held) : boxTime(name, request, minute ? minute.writes : rate));
+    mark(node.g, "data-longest", String(longest > 0 && timeInBox(name, request) === longest));
+    const time = unknown ? "–" : boxTime(name, request, minute ? minute.writes : rate);
+    put(node.sub, held > STUCK ? holder + " stuck " + duration(held) : time);
     const flow = minute ? 0 : { rpc: calls, propose: Math.min(calls, rate) }[name] ?? rate; // propose also gets ticks
     if (drawn.flows[name]) mark(drawn.flows[name], "data-rate", flow < 0.5 ? "0" : flow < 50 ? "1" : flow < 2000 ? "2" : "3");
     told.push(name + " " + (level === "ok" ? "is normal" : level === "warn" ? "is slow" : "is stuck") + ", " + node.sub.textContent);
   }
-  put(byID("map-text"), told.join("; ") + ".");
+  put(byID("map-text"), unknown ? "No figures." : told.join("; ") + ".");
 }

@@ -35,6 +35,7 @@ function show(cluster) {
   updateFlow(cluster);
   updateChart(cluster, Date.parse(cluster.at));
   updateHistory(cluster);
+  pollMinute(RETRY_POLL);
   updateStages(cluster);
   updateSettings(cluster);
   updateSlowCount(cluster);
@@ -47,7 +48,7 @@ function show(cluster) {
 
 // updateFlow draws the present, or the minute that was chosen in the chart.
 function updateFlow(cluster) {
-  const shown = past.minute ? asCluster(past.minute) : cluster;
+  const shown = past.chosen ? asCluster(past.minute || NO_RECORD) : cluster;
   updateMap(shown);
   updateSteps(shown);
   updateAdvice(shown);
@@ -63,6 +64,16 @@ function redrawFlow() {
   if (!state.last) return;
   updateFlow(state.last.cluster);
   drawChart();
+}
+
+// followURL shows the view and the minute that the URL names. Even a paused page fetches what a view has never had.
+function followURL() {
+  showView();
+  followMinute();
+  redrawFlow();
+  if (!state.last) return;
+  if (!past.history) updateHistory(state.last.cluster);
+  if (!byID("clients").firstChild) updateTop();
 }
 
 async function ask() {
@@ -84,13 +95,14 @@ async function ask() {
     clearTimeout(overdue);
     state.asking = false;
   }
-  if (state.paused) return;
+  if (state.paused && state.last) return;
   if (cluster) {
     state.failures = 0;
     state.last = { cluster, at: new Date() };
     pulse("live", "live");
     show(cluster);
   } else fail(failure);
+  if (state.paused) pause();
   next(Math.max(100, (document.hidden ? HIDDEN_POLL : POLL) - (performance.now() - began)));
 }
 
@@ -134,6 +146,7 @@ byID("pause").addEventListener("click", () => {
 });
 byID("idle").addEventListener("change", () => state.last && updateStages(state.last.cluster));
 addEventListener("resize", redrawFlow);
-addEventListener("hashchange", redrawFlow);
+addEventListener("hashchange", followURL);
 document.addEventListener("visibilitychange", () => next(0));
+followURL();
 ask();

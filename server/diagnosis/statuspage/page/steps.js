@@ -39,6 +39,7 @@ function updateSteps({ members, mean_request: request, past: minute }) {
     start += step.mean_us;
     return row;
   }));
+  byID("steps-note").hidden = minute === NO_RECORD;
   const missing = members.filter((m) => minute ? m.reach !== "live" : !counted(m)).map((m) => m.name || m.id);
   put(byID("steps-note"), (request ? "The time between client and member is not included." : "No request has finished in " + (minute ? "that minute." : "the last ten seconds.")) +
     (missing.length ? " Calls to " + missing.join(", ") + " are not counted." : ""));

@@ -155,7 +155,8 @@ function updateStage(c, figures, stage) {
   const level = stageLevel(figures, stage), held = inHand(figures, stage.name);
   mark(c.root, "data-level", level);
   c.bar.style.width = 100 * stage.busy + "%";
-  const list = stage.service.n === 0 ? [["idle", ""]] : [["service", pair(stage.service)], ["batch", count(stage.batch)], ["busy", Math.round(100 * stage.busy) + " %"]];
+  const list = stage.service.n === 0 ? [["idle", ""]] : [["time per batch", pair(stage.service)],
+    ["batch size", count(stage.batch)], ["busy", Math.round(100 * stage.busy) + " %"]];
   if (stage.fsync && stage.fsync.n > 0) list.push(["fsync", pair(stage.fsync)]);
   if (stage.fsync_mean_us) list.push(["mean fsync", duration(stage.fsync_mean_us)]);
   if (stage.name === "replicate" && figures.quorum.n > 0) list.push(["wait for followers after own sync", pair(figures.quorum)]);

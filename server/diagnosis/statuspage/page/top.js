@@ -8,10 +8,13 @@ const RATE_COLUMNS = [
   ["in/s", (r) => r.received_bytes, bytes], ["out/s", (r) => r.sent_bytes, bytes], ["time/s", (r) => 1e6 * r.server_s, duration],
 ];
 const TOP_COLUMNS = [...RATE_COLUMNS, ["watchers", (r) => r.watchers, count], ["leases", (r) => r.leases, count]];
+const LOAD_TERMS = "in/s and out/s are the bytes that the members receive and send each second. time/s adds up the " +
+  "durations of one second’s calls: 2 s means that two are in progress on average.";
 
 // showLoads fills an element with a table for each kind of name that has rows.
 function showLoads(target, report, columns) {
-  const tables = [["user", report.users], ["host", report.hosts], ["prefix", report.prefixes]].filter(([, t]) => t.rows.length > 0).map(([by, t]) => {
+  const kinds = [["User or certificate", report.users], ["Host", report.hosts], ["Prefix", report.prefixes]];
+  const tables = kinds.filter(([, t]) => t?.rows?.length > 0).map(([by, t]) => {
     const rows = t.rows.slice(0, TOP_ROWS), rest = [...t.rows.slice(TOP_ROWS), ...(t.others ? [t.others] : [])];
     const cells = (list, estimated) => columns.map(([, value, format]) => {
       const sum = list.reduce((total, r) => total + (value(r) || 0), 0);
@@ -21,7 +24,8 @@ function showLoads(target, report, columns) {
     if (rest.length) lines.push({ cells: ["(others)", ...cells(rest, t.rows.some((r) => r.estimated))], texts: 1 });
     return drawList([by, ...columns.map(([name]) => name)], lines);
   });
-  replaceItems(target, tables.length ? tables : [make("p", { class: "quiet" }, "No client has made a request.")]);
+  const note = tables.length ? LOAD_TERMS : "No client has made a request.";
+  replaceItems(target, [...tables, make("p", { class: "quiet note" }, note)]);
 }
 
 const pollTop = throttled(async () => {

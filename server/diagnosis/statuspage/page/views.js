@@ -6,6 +6,3 @@ function showView() {
   for (const a of links) mark(a, "aria-current", a === current ? "page" : "false");
   for (const view of document.querySelectorAll("[data-view]")) view.hidden = "#" + view.dataset.view !== current.hash;
 }
-
-addEventListener("hashchange", showView);
-showView();

@@ -35,15 +35,26 @@ const JOB_VERDICTS = ["compaction", "defragmentation", "backup", "snapshot", "ar
 // partLabel names a part. Parts are exclusive, so "persist" is the stage's time without its write and fsync.
 function partLabel(name) { return { persist: "persist (other)", password: "password hashing" }[name] || CPU_VERDICTS[name] || PAUSE_VERDICTS[name] || name; }
 
+// PART_MEANINGS explains the parts of a request whose names do not.
+const PART_MEANINGS = {
+  queue: "waiting to be proposed", propose: "joining a batch", forward: "round trip to the leader",
+  replicate: "appending to the log", write: "writing the log", fsync: "syncing the log to disk",
+  quorum: "waiting for a majority", commit: "waiting to be applied", apply: "updating the state",
+  barrier: "the leader confirms a read", catchup: "a read waits for earlier writes", admission: "waiting for memory",
+};
+
+const UNITS = [["d", 86400e6], ["h", 3600e6], ["min", 60e6], ["s", 1e6], ["ms", 1e3]];
+
+// duration gives the same text as text.Duration in Go, which rounds an exact tie to the even digit.
 function duration(us) {
-  if (us === 0) return "0";
-  if (us < 1) return "<1 µs";
-  if (us < 1000) return Math.round(us) + " µs";
-  if (us < 10000) return (us / 1000).toFixed(1) + " ms";
-  if (us < 1e6) return Math.round(us / 1000) + " ms";
-  if (us < 1e7) return (us / 1e6).toFixed(1) + " s";
-  return Math.round(us / 1e6) + " s";
+  const [unit, size] = UNITS.find(([, size]) => us >= size) || [];
+  if (!unit) return Math.trunc(us) + " µs";
+  const n = us / size, roundsDown = n < 10 ? n % 1 === 0.25 : n % 2 === 0.5;
+  return Number((roundsDown ? n - 0.01 : n).toFixed(n < 10 ? 1 : 0)) + " " + unit;
 }
+
+// span is duration for whole seconds.
+function span(seconds) { return seconds < 1 ? "0 s" : duration(1e6 * Math.floor(seconds)); }
 
 function count(n) {
   if (n >= 1e9) return (n / 1e9).toFixed(1) + "G";
@@ -86,28 +97,40 @@ function put(e, text) { if (e.textContent !== text) e.textContent = text; }
 
 function mark(e, name, value) { if (e.getAttribute(name) !== value) e.setAttribute(name, value); }
 
-function clockTime(date) { return date.toLocaleTimeString([], { hourCycle: "h23" }); }
+// clockTime is local, like every time on the page. Its style is "medium" with seconds, and "short" without.
+function clockTime(date, style = "medium") {
+  return date.toLocaleTimeString([], { hourCycle: "h23", timeStyle: style });
+}
+
+function dayOf(date) { return date.toLocaleDateString([], { month: "short", day: "numeric" }); }
 
 // dateTime formats a time in ms, with its date unless that is today's.
-function dateTime(ms) {
+function dateTime(ms, style) {
   const date = new Date(ms), today = date.toDateString() === new Date().toDateString();
-  return (today ? "" : date.toLocaleDateString([], { month: "short", day: "numeric" }) + " ") + clockTime(date);
+  return (today ? "" : dayOf(date) + " ") + clockTime(date, style);
 }
+
+function minuteText(ms) { return dateTime(ms, "short"); }
+
+// zoneOffset is the ms by which the local clock is ahead of UTC at a time.
+function zoneOffset(ms) { return -60000 * new Date(ms).getTimezoneOffset(); }
 
 // newTab is a link that keeps this page open, with its chart and its login.
 function newTab(href, text) { return make("a", { href, target: "_blank", rel: "noreferrer" }, text); }
 
 // replaceItems gives an element new children. It changes the old ones in place where it can, which keeps the focus and
-// the user's selection.
+// the user's selection. An item with a data-key changes only the child with that key.
 function replaceItems(parent, items) {
-  while (parent.childNodes.length > items.length) parent.lastChild.remove();
+  const keys = new Set(items.map((item) => item.dataset?.key));
+  for (const old of [...parent.children]) if (old.dataset.key && !keys.has(old.dataset.key)) old.remove();
   items.forEach((item, i) => {
     const old = parent.childNodes[i];
-    if (!old) parent.append(item);
+    if (!old || old.dataset?.key !== item.dataset?.key) parent.insertBefore(item, old ?? null);
     else if (old.nodeName !== item.nodeName) old.replaceWith(item);
     else if (old.nodeType === Node.TEXT_NODE) put(old, item.data);
     else if (!old.isEqualNode(item)) patch(old, item);
   });
+  while (parent.childNodes.length > items.length) parent.lastChild.remove();
 }
 
 function patch(old, item) {
