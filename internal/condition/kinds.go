@@ -38,6 +38,7 @@ const (
 	Slow            Kind = "slow"
 	Saturated       Kind = "saturated"
 	Connections     Kind = "connections"
+	Undelivered     Kind = "undelivered"
 	Leases          Kind = "leases"
 	View            Kind = "view"
 	Link            Kind = "link"
@@ -203,6 +204,10 @@ var table = []Spec{
 	{
 		Kind: Connections, Runbook: "connections-are-near-the-limit", Alerts: "SluiceConnectionsNearLimit",
 		Meaning: "A listener has over 90 % of the connections that it accepts.",
+	},
+	{
+		Kind: Undelivered, Runbook: "responses-do-not-reach-a-client",
+		Meaning: "A client's host has acknowledged none of a member's responses for four seconds.",
 	},
 	{
 		Kind: Rejecting, Runbook: "requests-are-rejected", Alerts: "SluiceRequestsRefused",

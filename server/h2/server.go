@@ -71,7 +71,7 @@ type Conn struct {
 	net.Conn
 	// Plain is the connection that Conn is a cover of when bytes written to either are the same, such as a TCP
 	// connection without TLS: large answers are then written in one system call. Nil with TLS.
-	// If Conn has a method CountWritten(int64), it is told of those bytes.
+	// If Conn has a method CountWritten(int64), it is told of those bytes, and of 0 before a write that may block.
 	Plain net.Conn
 	Peer  peer.Peer // what peer.FromContext finds
 	// Web serves the requests that are none of gRPC. Nil refuses them, with 415.

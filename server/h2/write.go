@@ -221,8 +221,12 @@ func (c *conn) send() error {
 	}
 	if c.plain != nil {
 		all := b.iov
+		counter, counts := c.nc.(interface{ CountWritten(int64) })
+		if counts {
+			counter.CountWritten(0)
+		}
 		n, err := all.WriteTo(c.plain)
-		if counter, ok := c.nc.(interface{ CountWritten(int64) }); ok {
+		if counts {
 			counter.CountWritten(n)
 		}
 		return err

@@ -45,6 +45,9 @@ func NeedsAttention(found []Finding, members []Features) bool {
 		if f.Kind == condition.SettingsDiffer {
 			return differ(members, SharesSetting, "archive-url", "max-learners")
 		}
+		if f.Kind == condition.Undelivered {
+			return f.Level == condition.Bad // a single client may just have died
+		}
 		return f.Kind != "archived-tokens" // which members of 0.10.0 report during a rolling upgrade
 	})
 }

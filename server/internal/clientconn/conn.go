@@ -32,6 +32,9 @@ type Conn struct {
 	records   records  // of the TLS write in progress
 	backlog   backlog
 
+	deliveries *Deliveries // nil unless it watches the connection; set before the connection is served
+	listed     atomic.Bool // in deliveries.written; set by the writer, cleared by each look
+
 	user atomic.Pointer[string] // written and read by handlers
 
 	received   atomic.Int64 // written by the reader, read by handlers

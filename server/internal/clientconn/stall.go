@@ -11,6 +11,7 @@ func (c *Conn) LimitStalls(limit time.Duration) { c.stallLimit.Store(int64(limit
 
 // write ignores errors in setting a deadline, because a closed connection also fails the write.
 func (c *Conn) write(p []byte) (n int, err error) {
+	c.noteOutput() // the write may never return
 	defer func() { c.CountWritten(int64(n)) }()
 	limit := time.Duration(c.stallLimit.Load())
 	if limit == 0 {

@@ -12,6 +12,7 @@ const (
 // CountWritten records n bytes of output. A writer that bypasses c to reach the socket must call it.
 func (c *Conn) CountWritten(n int64) {
 	c.written.Add(n)
+	c.noteOutput()
 	now := time.Since(c.Accepted)
 	arrival := max(time.Duration(c.arrival.Load()), now) + time.Duration(n)*slowLinkByteTime
 	c.arrival.Store(int64(min(arrival, now+transitMax)))

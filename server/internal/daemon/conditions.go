@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -42,6 +43,16 @@ func (d *Daemon) reportConditions() {
 	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
 		set.Probe("peer-certificate", func() []condition.Condition { return d.checkPeerCertificates(listener) })
 	}
+}
+
+// watchDeliveries reports responses that do not reach their clients, until ctx ends. Call it before serving.
+func (d *Daemon) watchDeliveries(ctx context.Context) {
+	deliveries := clientconn.NewDeliveries()
+	for _, e := range d.endpoints {
+		e.Deliveries = deliveries
+	}
+	d.conditions.Probe("undelivered", deliveries.Conditions)
+	d.tasks.Go(func() { deliveries.Run(ctx) })
 }
 
 // watchClientFiles reports a reload that locks out clients. It returns the function that observes their handshakes.

@@ -206,6 +206,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 func (d *Daemon) startClients(ctx context.Context) {
 	ctx, d.cancelClients = context.WithCancel(ctx)
 	d.tasks.Go(func() { d.others.Run(ctx, d.member.Ready()) })
+	d.watchDeliveries(ctx)
 	d.tasks.Go(func() {
 		select {
 		case <-d.serving:

@@ -76,6 +76,7 @@ func (s *Server) dispatch(ctx context.Context, b *backends, e *Endpoint, c *clie
 		}
 	}
 	_ = c.SetDeadline(time.Time{})
+	e.Deliveries.Watch(c)
 	switch {
 	case !grpc:
 		b.toHTTP.push(c)
@@ -105,6 +106,7 @@ func (s *Server) dispatchTLS(ctx context.Context, b *backends, e *Endpoint, c *c
 		return
 	}
 	c.TLS = &st
+	e.Deliveries.Watch(c)
 	_ = c.SetDeadline(time.Time{})
 	speaksHTTP2 := st.NegotiatedProtocol == "h2" || !e.secure.http
 	switch {

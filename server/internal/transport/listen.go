@@ -55,6 +55,9 @@ func (t traffic) String() string {
 
 // Endpoint is a bound address. Connections wait in its backlog until it is served.
 type Endpoint struct {
+	// Deliveries watches the connections. It may be nil, and must be set before Serve.
+	Deliveries *clientconn.Deliveries
+
 	listener      net.Listener
 	tls           *tls.Config // nil in plaintext
 	plain, secure traffic
