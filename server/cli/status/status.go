@@ -7,21 +7,17 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"slices"
-	"syscall"
+	"strings"
 	"time"
 
-	"golang.org/x/term"
-
 	"sluice/internal/help"
-	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
+	"sluice/server/internal/terminal"
 )
 
 // Verb and Summary name and describe the command.
@@ -33,9 +29,6 @@ const (
 const (
 	exitAttention = 1
 	exitUsage     = 2
-
-	refreshEvery = 2 * time.Second
-	clearScreen  = "\x1b[H\x1b[2J"
 )
 
 var helpPage = help.Page{
@@ -92,11 +85,6 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		return exitUsage
 	}
 	defer from.close()
-	if o.watch {
-		var stop context.CancelFunc
-		ctx, stop = signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
-		defer stop()
-	}
 	healthy, err := o.show(ctx, from, stdout)
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
@@ -146,40 +134,40 @@ func liveFeatures(c *statuspage.Cluster) (features []findings.Features) {
 	return features
 }
 
-// show prints the status once, or with --watch until ctx ends. healthy describes the last one printed.
+// show prints the status once, or with --watch until it is interrupted. healthy describes the last one printed.
 func (o *options) show(ctx context.Context, from *source, out io.Writer) (healthy bool, err error) {
-	for {
-		cluster := from.fetch(ctx)
+	var errFormat error
+	next := func(ctx context.Context) terminal.Frame {
+		c := from.fetch(ctx)
 		if o.compare {
-			from.addComparison(ctx, cluster)
+			from.addComparison(ctx, c)
 		}
-		if o.watch && ctx.Err() != nil {
-			return healthy, nil
-		}
-		healthy = !findings.NeedsAttention(cluster.Findings, liveFeatures(cluster))
-		if err := o.print(out, cluster); err != nil || !o.watch {
-			return healthy, err
-		}
-		if !sleep.For(ctx, refreshEvery) {
-			return healthy, nil
+		return func(size terminal.Size) (screen string) {
+			healthy = !findings.NeedsAttention(c.Findings, liveFeatures(c))
+			screen, errFormat = o.format(c, size)
+			return screen
 		}
 	}
+	if o.watch {
+		err = terminal.Watch(ctx, out, terminal.IsScreen(out) && o.Output != adminclient.JSON, next)
+	} else {
+		_, err = io.WriteString(out, next(ctx)(terminal.Unlimited))
+	}
+	return healthy, errors.Join(err, errFormat)
 }
 
-func (o *options) print(out io.Writer, c *statuspage.Cluster) (err error) {
-	var screen string
-	switch file, isFile := out.(*os.File); {
-	case o.Output == "json":
-		if screen, err = text.JSON(c, !o.watch); err != nil {
-			return err
-		}
-	case !o.watch:
-		screen = clusterText(c)
-	case isFile && term.IsTerminal(int(file.Fd())):
-		screen = clearScreen + clusterText(c)
-	default:
-		screen = clusterText(c) + "\n"
+func (o *options) format(c *statuspage.Cluster, size terminal.Size) (string, error) {
+	if o.Output == adminclient.JSON {
+		return text.JSON(c, !o.watch)
 	}
-	_, err = io.WriteString(out, screen)
-	return err
+	all := clusterText(c)
+	switch {
+	case o.watch && size == terminal.Unlimited:
+		return all + "\n", nil
+	case size.Holds(all) || len(c.Members) == 0:
+		return all, nil
+	}
+	found := findingsText(c) // the screen loses its last lines, which should not be these
+	title, tables, _ := strings.Cut(strings.TrimSuffix(all, "\n"+found), "\n\n")
+	return title + "\n\n" + found + "\n" + tables, nil
 }

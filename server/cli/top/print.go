@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"sluice/internal/calls"
 	"sluice/internal/text"
 	"sluice/server/diagnosis/top"
 	"sluice/server/internal/loads"
+	"sluice/server/internal/terminal"
 )
 
 type column struct {
@@ -56,11 +58,55 @@ func size(bytes float64) string {
 	return text.Bytes(int64(bytes))
 }
 
-func clusterText(c *top.Cluster, by string) string {
+// text formats as many rows as the screen holds. The rest are added to (others).
+func (o *options) text(c *top.Cluster, screen terminal.Size) string {
+	for rows := o.limit; ; rows-- {
+		out := o.clusterText(trim(c, rows), screen)
+		if rows <= 1 || screen.Holds(out) {
+			return out
+		}
+	}
+}
+
+// nameColumnsMin is the width up to which names take the place of figures on a narrow screen.
+const nameColumnsMin = 32
+
+// narrowTables leaves out columns until the names have room: first the empty ones, and never the sorted one.
+func (o *options) narrowTables(r loads.Report, screen terminal.Size) string {
+	rows, nameWidth := slices.Concat(r.Users.Rows, r.Hosts.Rows, r.Prefixes.Rows), 0
+	for _, row := range rows {
+		nameWidth = max(nameWidth, utf8.RuneCountInString(text.Printable(row.Name)))
+	}
+	var spare []string
+	for _, c := range slices.Backward(columns) {
+		if !slices.ContainsFunc(rows, func(row loads.Row) bool { return c.format(c.value(row.Load)) != "" }) {
+			spare = append(spare, c.name)
+		}
+	}
+	shown := slices.Clone(columns)
+	out := tables(r, shown)
+	for _, name := range append(spare, "OTHER", "LEASES", "IN", "WATCHERS", "OUT", "TIME") {
+		heading, _, _ := strings.Cut(out, "\n")
+		if strings.LastIndex(heading, " ")+1+min(max(nameWidth, len("(others)")), nameColumnsMin) <= screen.Columns {
+			break
+		}
+		if len(shown) > 1 && (o.sort == nil || o.sort.name != name) {
+			shown = slices.DeleteFunc(shown, func(c column) bool { return c.name == name })
+			out = tables(r, shown)
+		}
+	}
+	lines := strings.Split(out, "\n")
+	for i, line := range lines {
+		lines[i] = screen.Clip(line)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (o *options) clusterText(c *top.Cluster, screen terminal.Size) string {
 	out := fmt.Sprintf("Load of all members in the %.0f s before %s\n\n", c.Seconds, c.At.Local().Format(time.TimeOnly))
 	none := "No client has made a request.\n"
-	if by == "user" {
-		none = "No authenticated user has made a request.\n"
+	if o.by == "user" {
+		none = "No client with a user or a certificate has made a request.\n"
 	}
 	var notes []string
 	if len(c.Missing) > 0 {
@@ -72,7 +118,7 @@ func clusterText(c *top.Cluster, by string) string {
 	if c.KeysHidden {
 		notes = append(notes, "Key prefixes need the root role.")
 	}
-	out += cmp.Or(tables(c.Report, columns), none)
+	out += cmp.Or(o.narrowTables(c.Report, screen), none)
 	if notes != nil {
 		out += "\n" + text.Wrap("", "", text.Printable(strings.Join(notes, " ")))
 	}

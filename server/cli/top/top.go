@@ -8,23 +8,17 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
-
-	"golang.org/x/term"
 
 	"sluice/internal/help"
-	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/diagnosis/top"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/loads"
 	"sluice/server/internal/redact"
+	"sluice/server/internal/terminal"
 )
 
 // Verb and Summary name and describe the command.
@@ -33,16 +27,12 @@ const (
 	Summary = "Show which users, hosts and key prefixes load a running cluster."
 )
 
-const (
-	refreshEvery = 2 * time.Second
-	clearScreen  = "\x1b[H\x1b[2J"
-)
-
 var helpPage = help.Page{
 	Text: `Usage: sluice top [flags]
 
 Lists the heaviest users, hosts and key prefixes of all members, with their rates in the last 10 to
-15 seconds. It refreshes in a terminal, and prints once into a pipe or as JSON.
+15 seconds. It refreshes in a terminal, and prints once into a pipe or as JSON. A small terminal
+shows fewer rows and columns. A client without a user is listed by its certificate, as in CN=vault.
 
 TIME is the time that a row's calls spend in the members in each second. OTHER counts requests such
 as renewals. A row that begins with ~ is an estimate.`,
@@ -104,52 +94,58 @@ func (o *options) show(ctx context.Context, out, prompt io.Writer) error {
 		return err
 	}
 	defer client.Close()
-	screen, err := o.fetch(ctx, client)
-	if err != nil {
+	first, err := o.fetch(ctx, client)
+	switch {
+	case err != nil:
 		return err
+	case o.Output == adminclient.JSON || !terminal.Is(out):
+		return adminclient.Print(out, o.Output, trim(first, o.limit),
+			func(*top.Cluster) string { return o.text(first, terminal.Unlimited) })
 	}
-	file, isFile := out.(*os.File)
-	if !isFile || !term.IsTerminal(int(file.Fd())) || o.Output == adminclient.JSON {
-		_, err = io.WriteString(out, screen)
-		return err
-	}
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	for ctx.Err() == nil {
-		_, err = io.WriteString(out, clearScreen+screen)
-		if err != nil || !sleep.For(ctx, refreshEvery) {
-			return err
+	return terminal.Watch(ctx, out, terminal.IsScreen(out), func(ctx context.Context) terminal.Frame {
+		c, err := first, error(nil)
+		first = nil
+		if c == nil {
+			c, err = o.fetch(ctx, client)
 		}
-		screen, err = o.fetch(ctx, client)
-		if err != nil {
-			screen = text.PrintableLines(redact.Text(err.Error())) + "\n"
+		return func(size terminal.Size) string {
+			switch {
+			case err != nil:
+				return text.PrintableLines(redact.Text(err.Error())) + "\n"
+			case size == terminal.Unlimited:
+				return o.text(c, size) + "\n"
+			}
+			return o.text(c, size)
 		}
-	}
-	return nil
+	})
 }
 
-func (o *options) fetch(ctx context.Context, client *adminclient.Client) (string, error) {
+// fetch returns the chosen tables, sorted.
+func (o *options) fetch(ctx context.Context, client *adminclient.Client) (*top.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	c, err := adminclient.Get(ctx, client, admin.TopPath, func(c *top.Cluster) bool { return c.Seconds > 0 })
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if c.KeysHidden && o.by == "prefix" {
-		return "", errors.New("key prefixes need the root role")
+		return nil, errors.New("key prefixes need the root role")
 	}
 	for name, table := range map[string]*loads.Table{"user": &c.Users, "host": &c.Hosts, "prefix": &c.Prefixes} {
 		if o.sort != nil {
 			slices.SortStableFunc(table.Rows,
 				func(a, b loads.Row) int { return cmp.Compare(o.sort.value(b.Load), o.sort.value(a.Load)) })
 		}
-		*table = table.Trim(o.limit)
 		if o.by != "" && o.by != name {
 			*table = loads.Table{Rows: []loads.Row{}}
 		}
 	}
-	if o.Output == adminclient.JSON {
-		return text.JSON(c, true)
-	}
-	return clusterText(c, o.by), nil
+	return c, nil
+}
+
+// trim returns a copy of c with at most rowsMax rows in each table.
+func trim(c *top.Cluster, rowsMax int) *top.Cluster {
+	out := *c
+	out.Users, out.Hosts, out.Prefixes = c.Users.Trim(rowsMax), c.Hosts.Trim(rowsMax), c.Prefixes.Trim(rowsMax)
+	return &out
 }

@@ -13,9 +13,8 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/term"
-
 	"sluice/internal/connflags"
+	"sluice/server/internal/terminal"
 )
 
 const (
@@ -200,15 +199,14 @@ func addSchemes(endpoints []string, config *tls.Config, stderr io.Writer) {
 }
 
 func readPassword(user string, prompt io.Writer) (string, error) {
-	fd := int(os.Stdin.Fd())
-	if !term.IsTerminal(fd) {
+	if !terminal.Is(os.Stdin) {
 		return "", nil // if the member needs a password, its response says so
 	}
 	_, errPrompt := fmt.Fprintf(prompt, "Password for %s: ", user)
-	password, errRead := term.ReadPassword(fd)
+	password, errRead := terminal.ReadPassword(os.Stdin)
 	_, errNewline := fmt.Fprintln(prompt)
 	if err := errors.Join(errPrompt, errRead, errNewline); err != nil {
 		return "", fmt.Errorf("read the password: %w", err)
 	}
-	return string(password), nil
+	return password, nil
 }
