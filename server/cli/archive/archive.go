@@ -19,6 +19,7 @@ import (
 	"sluice/internal/help"
 	"sluice/runtime/offline/archive/replay"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/timeparse"
 )
 
 // The command's name and its line in the usage text.
@@ -70,18 +71,16 @@ func (o *options) flags() *pflag.FlagSet {
 	f.SetOutput(io.Discard)
 	f.SortFlags = false
 	AddFlags(f, &o.source)
-	f.Func("since", "Verify only what restores from this `time` on need: RFC 3339, or a duration ago such as 24h",
+	f.Func("since", "Verify only what restores from this `time` on need, such as 24h, 7d or 2030-01-01T12:00:00Z",
 		func(value string) (err error) {
-			if ago, err := time.ParseDuration(value); err == nil && ago >= 0 {
-				o.since = time.Now().Add(-ago)
-				return nil
-			}
-			if o.since, err = time.Parse(time.RFC3339, value); err != nil {
-				return errors.New("it is neither a duration such as 24h nor a time such as 2030-01-01T12:00:00Z")
-			}
-			return nil
+			o.since, err = timeparse.Time(value, time.Now())
+			return err
 		})
-	f.DurationVar(&o.maxAge, "max-age", 0, "Make verify fail if the newest restorable point is older than this")
+	f.Func("max-age", "Make verify fail if the newest restorable point is older than this `duration`",
+		func(value string) (err error) {
+			o.maxAge, err = timeparse.Span(value)
+			return err
+		})
 	f.VarP(&o.output, "write-out", "w", adminclient.OutputFlag.Help)
 	f.VarPF(&o.output, "o", "o", "").Hidden = true
 	return f

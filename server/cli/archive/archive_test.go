@@ -20,7 +20,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{[]string{"list"}, exitUsage, "expected list URL"},
 		{[]string{"prune", empty}, exitUsage, "expected list URL"},
 		{[]string{"list", empty, "--max-age", "1h"}, exitUsage, "are for verify"},
-		{[]string{"verify", empty, "--since", "yesterday"}, exitUsage, "neither a duration"},
+		{[]string{"verify", empty, "--since", "yesterday"}, exitUsage, "want a duration"},
 		{[]string{"base", empty}, exitUsage, "not to the store"},
 		{[]string{"base", "--data-dir", empty}, exitFailed, empty},
 		{[]string{"list", empty}, exitFailed, "holds no archive"},

@@ -16,6 +16,7 @@ import (
 	"sluice/runtime/address"
 	"sluice/runtime/offline/restore"
 	"sluice/server/cli/archive"
+	"sluice/server/internal/timeparse"
 )
 
 const defaultPeerURL = "http://localhost:2380"
@@ -72,7 +73,7 @@ func (o *options) flags() *pflag.FlagSet {
 	f.BoolVar(&o.markCompacted, "mark-compacted", true,
 		"Compact at the bumped revision, which ends old watches. false implies --bump-revision=0")
 	f.Int64Var(&o.Target.Revision, "to-revision", 0, "Restore an archive up to this `revision`")
-	f.StringVar(&o.toTime, "to-time", "", "Restore an archive up to this `time` (RFC 3339)")
+	f.StringVar(&o.toTime, "to-time", "", "Restore an archive up to this `time`, with its date and zone")
 	archive.AddFlags(f, &o.Archive)
 	f.BoolVar(&o.SkipHashCheck, "skip-hash-check", false,
 		"Ignore the SHA-256 checksum, which a copy of member/snap/db lacks. The structure is still checked")
@@ -125,8 +126,9 @@ func (o *options) resolveSource(f *pflag.FlagSet, source string) (err error) {
 	case f.Changed("to-revision") && o.Target.Revision < 1:
 		return errors.New("--to-revision must be positive")
 	case f.Changed("to-time"):
-		if o.Target.Time, err = time.Parse(time.RFC3339, o.toTime); err != nil || o.Target.Time.IsZero() {
-			return fmt.Errorf("--to-time %q is not an RFC 3339 time such as 2030-01-01T12:00:00Z", o.toTime)
+		o.Target.Time, err = timeparse.Fixed(o.toTime, time.Now()) // each member restores by itself
+		if err != nil {
+			return fmt.Errorf("--to-time %q: %w", o.toTime, err)
 		}
 	}
 	return nil

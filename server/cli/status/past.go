@@ -5,26 +5,22 @@ import (
 	"errors"
 	"io"
 	"net/url"
-	"strconv"
-	"strings"
 	"time"
 
 	"sluice/server/admin"
 	"sluice/server/diagnosis/incidents"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/timeparse"
 )
 
 // minuteLayout is how a minute is printed, in the local zone. --at reads it too.
 const minuteLayout = "2006-01-02 15:04"
 
-var errTime = errors.New(`want a duration such as 90m, 2h or 7d, or a time such as 14:05, "2027-01-08 14:05" or ` +
-	"2027-01-08T14:05:00Z")
-
 // parsePast reads a time, or a duration before now. A time of day is its latest occurrence.
 func parsePast(value string, now time.Time) (time.Time, error) {
-	at, err := parseTime(strings.TrimSpace(value), now)
+	at, err := timeparse.Time(value, now)
 	switch {
-	case err != nil:
+	case err != nil && !errors.Is(err, timeparse.ErrClockChange): // --at must read every minute that is printed
 		return at, err
 	case at.After(now):
 		return at, errors.New("that is in the future")
@@ -32,32 +28,6 @@ func parsePast(value string, now time.Time) (time.Time, error) {
 		return at, errors.New("the limit is 31 days ago; the history has about a week")
 	}
 	return at, nil
-}
-
-func parseTime(value string, now time.Time) (time.Time, error) {
-	ago, err := time.ParseDuration(value)
-	if err == nil {
-		return now.Add(-ago), nil
-	}
-	days, err := strconv.ParseUint(strings.TrimSuffix(value, "d"), 10, 16)
-	if err == nil && strings.HasSuffix(value, "d") {
-		return now.Add(-time.Duration(days) * 24 * time.Hour), nil
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05Z0700", time.DateTime,
-		minuteLayout, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly, time.TimeOnly, "15:04"} {
-		at, err := time.ParseInLocation(layout, value, now.Location())
-		if err != nil {
-			continue
-		}
-		if at.Year() == 0 {
-			at = time.Date(now.Year(), now.Month(), now.Day(), at.Hour(), at.Minute(), at.Second(), 0, now.Location())
-			if at.After(now) {
-				at = at.AddDate(0, 0, -1)
-			}
-		}
-		return at, nil
-	}
-	return time.Time{}, errTime
 }
 
 // showPast prints the history of --since or --at, as the first working endpoint has it.

@@ -18,7 +18,7 @@ func TestTimesAreReadAsUsersWriteThem(t *testing.T) {
 		"90m": "01-08 10:30", "7d": "01-01 12:00", "11:15": "01-08 11:15", "13:15:30": "01-07 13:15",
 		"2027-01-06 09:00": "01-06 09:00", "2027-01-06T09:00:00Z": "01-06 10:00", " 2027-01-06 ": "01-06 00:00",
 		"2027-01-06T09:00:00.123456+0200": "01-06 08:00", "31d": "12-08 12:00",
-		"32d": "the limit is 31 days", "-1h": "in the future", "2028-01-01": "in the future", "noon": "want a duration",
+		"32d": "the limit is 31 days", "-1h": "01-08 11:00", "2028-01-01": "in the future", "noon": "want a duration",
 		"": "want a duration", "5": "want a duration",
 	} {
 		at, err := parsePast(value, now)

@@ -20,6 +20,7 @@ import (
 
 	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/timeparse"
 )
 
 const exitKeysLeft = 3
@@ -94,14 +95,11 @@ func parseSingleKey(text string) (span, error) {
 // timeFlag adds a flag that takes a time, or a duration that is counted back from now.
 func timeFlag(flags *flag.FlagSet, name string, t *time.Time) {
 	flags.Func(name, "", func(text string) (err error) {
-		if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
-			*t = time.Now().Add(-ago)
-			return nil
+		*t, err = timeparse.Time(text, time.Now())
+		if err == nil && t.IsZero() { // which stands for an absent flag
+			return errors.New("that is too long ago")
 		}
-		if *t, err = time.Parse(time.RFC3339, text); err != nil || t.IsZero() {
-			return errors.New("it is not an RFC 3339 time such as 2030-01-01T12:00:00Z, or a duration ago such as 90m")
-		}
-		return nil
+		return err
 	})
 }
 

@@ -40,8 +40,8 @@ cluster. A time that starts with ~ is not exact.`,
 		{Name: "only-deleted", Help: "list only deletions"},
 		{Name: "from", Value: "URL", Help: "read the archive at this --archive-url; this needs room for one " +
 			"database in $TMPDIR"},
-		{Name: "since", Value: "TIME", Help: "with --from, start at this time: RFC 3339, or a duration ago such " +
-			"as 90m"},
+		{Name: "since", Value: "TIME", Help: "with --from, start at this time, such as 90m, 14:05 or " +
+			"2030-01-01T12:00:00Z"},
 		{Name: "until", Value: "TIME", Help: "with --from, end at this time"},
 	},
 }

@@ -56,8 +56,8 @@ because they changed meanwhile or are too large, or if a Kubernetes object is lo
 		{Name: "allow-unreadable", Help: "write Kubernetes objects even if their key or version seems to be gone"},
 		{Name: "to-revision", Value: "N", Help: "the revision to go back to; with --from, the default is the " +
 			"newest there"},
-		{Name: "to-time", Value: "TIME", Help: "go back to this time of the archive: RFC 3339, or a duration ago " +
-			"such as 90m"},
+		{Name: "to-time", Value: "TIME", Help: "go back to this time of the archive, such as 90m, 14:05 or " +
+			"2030-01-01T12:00:00Z"},
 		{Name: "apply", Help: "write the changes"},
 		{Name: "unchanged-since", Value: "R", Help: "leave keys that changed after revision R, such as that of a " +
 			"preview"},
