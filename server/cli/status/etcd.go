@@ -1,9 +1,11 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +18,8 @@ import (
 	"sluice/server/admin"
 	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/statuspage"
+	"sluice/server/internal/adminclient"
+	"sluice/server/internal/redact"
 )
 
 const etcdLimits = "These members serve only etcd's API. It shows no load, latency, disks, backups, settings or " +
@@ -56,6 +60,69 @@ func (s *source) askEtcd(ctx context.Context, endpoints []string) (r response) {
 	all.readQuotas(ctx)
 	c := all.describe()
 	return response{endpoint: endpoints[0], report: &admin.Cluster{Report: statuspage.Report{Cluster: c}}, cluster: c.ID, self: c.Self}
+}
+
+// etcdWaitMax bounds each step of addEtcdMembers, because a firewall may hide the members' client URLs.
+const etcdWaitMax = time.Second
+
+// addEtcdMembers completes a Sluice member's view with the state and database of the members that run etcd. One that
+// does not respond stays unknown: its peers say whether it is down.
+func (s *source) addEtcdMembers(ctx context.Context, c *statuspage.Cluster, responses []response) {
+	all := &survey{timeout: min(s.timeout, etcdWaitMax), token: s.target.Token}
+	for _, m := range c.Members {
+		id, err := strconv.ParseUint(m.ID, 16, 64)
+		if err == nil && m.Reach == statuspage.Foreign && m.Health != nil && m.Health.State == "unknown" {
+			member := &pb.Member{ID: id, ClientURLs: strings.Fields(m.ClientURL)}
+			all.members = append(all.members, &surveyed{Member: member, err: errTooLate})
+		}
+	}
+	cluster, err := strconv.ParseUint(c.ID, 16, 64)
+	if err != nil || len(all.members) == 0 {
+		return
+	}
+	all.header = &pb.ResponseHeader{ClusterId: cluster}
+	t := s.target
+	etcd, sluice := s.endpointsOf(c.ID, responses)
+	t.Endpoints = etcd
+	all.client, err = adminclient.New(t)
+	if err != nil {
+		return
+	}
+	defer all.client.Close()
+	defer all.close()
+	if named := slices.Concat(etcd, sluice); len(named) > 0 { // etcd accepts JWTs of Sluice, but no simple tokens
+		ctx, cancel := context.WithTimeout(ctx, all.timeout)
+		defer cancel()
+		_, err = all.login(ctx, named[0])
+		if err != nil {
+			return
+		}
+	}
+	all.askAll(ctx)
+	all.readQuotas(ctx)
+	for _, m := range all.members {
+		if got, _ := m.describe(); m.err == nil {
+			shown := memberOf(c, got.ID)
+			shown.Reach, shown.Why, shown.Figures, shown.Health.State = got.Reach, "", got.Figures, got.Health.State
+			shown.Version = cmp.Or(shown.Version, got.Version)
+		}
+	}
+}
+
+// endpointsOf returns the user's endpoints that have responded for a cluster.
+func (s *source) endpointsOf(cluster string, responses []response) (etcd, sluice []string) {
+	for _, endpoint := range s.target.Endpoints {
+		for _, r := range responses {
+			switch {
+			case r.endpoint != redact.Text(endpoint), r.cluster != cluster && r.cluster != "":
+			case errors.Is(r.err, adminclient.ErrUnsupported):
+				etcd = append(etcd, endpoint)
+			case r.err == nil:
+				sluice = append(sluice, endpoint)
+			}
+		}
+	}
+	return etcd, sluice
 }
 
 // readQuotas completes the statuses of etcd before 3.6, which has its database quota only in the metrics.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -202,4 +203,43 @@ func TestQuotaOfAnOlderEtcdIsReadFromItsMetrics(t *testing.T) {
 	c := newCluster(t, []string{need.Older(t, "3.4").Etcd}, "--quota-backend-bytes=50331648")
 	must(t, c.Start(t.Context()))
 	await(t, statusOf(c.Members[0]), 0, `48(\.0)? MiB`)
+}
+
+func TestEtcdMembersOfAMixedClusterKeepTheirStateAndDatabase(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	etcd := need.Oracle(t).Etcd
+	c := newCluster(t, []string{testkit.Sluice(t), etcd, etcd}, "--bcrypt-cost=4")
+	first, third := c.Members[0], c.Members[2]
+	hidden, err := net.Listen("tcp", "127.0.0.1:0") // it never responds
+	must(t, err)
+	t.Cleanup(func() { must(t, hidden.Close()) })
+	third.Extra = append(third.Extra, "--advertise-client-urls=http://"+hidden.Addr().String())
+	must(t, c.Start(t.Context()))
+	const m2 = `(?s)m2 +\w+ +\w+ +healthy +etcd-3\.7\.4 +\d+.*\nm2 +\d+ KiB`
+	await(t, statusOf(first), 0, m2, `m3 .* unknown +etcd`, `\nOK: `)
+	await(t, []string{"status", "--data-dir", first.Dir}, 0, m2)
+	await(t, []string{"status", "--endpoint", first.Client + "," + third.Client}, 0, m2, `m3 .* healthy +etcd`)
+
+	for _, args := range []string{"user add root:secret", "auth enable"} {
+		_, err := testkit.Etcdctl(t.Context(), first, strings.Fields(args)...)
+		must(t, err)
+	}
+	root := []string{"status", "--user", "root:secret", "--timeout", "1m", "--endpoint"}
+	start := time.Now()
+	await(t, append(root, first.Client), 0, `m2 .* unknown`, `m3 .* unknown`) // they refuse the token of m1
+	if took := time.Since(start); took > 30*time.Second {
+		t.Errorf("a hidden client URL has delayed the status by %v", took)
+	}
+	await(t, []string{"status", "--data-dir", first.Dir, "--user", "root:secret"}, 0, `m2 .* unknown +etcd`)
+	const logins = `grpc_server_started_total{grpc_method="Authenticate",grpc_service="etcdserverpb.Auth",` +
+		`grpc_type="unary"}`
+	if (testkit.Wait{Limit: wait.Limit}).Metric(t, c.Members[1], logins, 0)[logins] > 0 {
+		t.Error("a URL that the user has not named has got the password")
+	}
+	both := append(root, first.Client+","+c.Members[1].Client)
+	await(t, both, 0, m2)
+	if out := await(t, both, 0, m2); strings.Contains(out, "token invalid") {
+		t.Errorf("the token of etcd was sent to Sluice:\n%s", out)
+	}
 }

@@ -183,7 +183,7 @@ func TestEtcdAndOlderMembersAreShown(t *testing.T) {
 	current, older, etcd := c.Members[0], c.Members[1], c.Members[2]
 	etcd.Extra = append(etcd.Extra, "--quota-backend-bytes=1000000")
 	must(t, c.Start(t.Context()))
-	await(t, statusOf(current), 0, `m2 .* sluice-0`, `m3 .* unknown +etcd-3\.7\.4`, `m2 .* 2 GiB`)
+	await(t, statusOf(current), 0, `m2 .* sluice-0`, `m3 .* healthy +etcd-3\.7\.4`, `m2 .* 2 GiB`)
 	await(t, statusOf(older), 0, `as m1 sees it`)
 	await(t, statusOf(etcd), 0, `as m1 sees it`)
 	await(t, []string{"status", "--endpoint", etcd.Client + "," + older.Client + "," + current.Client}, 0,

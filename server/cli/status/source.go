@@ -60,10 +60,13 @@ func (s *source) close() {
 // fetch returns the cluster as the first working endpoint sees it, with findings about the other endpoints. If none
 // works, that is the only finding.
 func (s *source) fetch(ctx context.Context) *statuspage.Cluster {
-	c := merge(s.view(ctx))
+	responses := s.view(ctx)
+	c := merge(slices.Clone(responses))
 	if slices.ContainsFunc(c.Findings, func(f findings.Finding) bool { return f.Kind == condition.OtherCluster }) {
-		return merge(s.view(ctx)) // a restart or a new member between two responses looks like a copy
+		responses = s.view(ctx) // a restart or a new member between two responses looks like a copy
+		c = merge(slices.Clone(responses))
 	}
+	s.addEtcdMembers(ctx, c, responses)
 	return c
 }
 

@@ -91,13 +91,11 @@ func (s *survey) authorized(ctx context.Context, m *surveyed) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token)
 }
 
-// list logs in and lists the members. Only this endpoint gets the password, and a learner accepts the token too.
-func (s *survey) list(ctx context.Context, endpoint string) error {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	entry, err := s.connect(endpoint)
+// login gets the token. Only this endpoint gets the password, and a learner accepts the token too.
+func (s *survey) login(ctx context.Context, endpoint string) (entry *surveyed, err error) {
+	entry, err = s.connect(endpoint)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	auth := entry.route.Auth
 	s.token = auth.Token
@@ -105,9 +103,20 @@ func (s *survey) list(ctx context.Context, endpoint string) error {
 		login, err := pb.NewAuthClient(entry.conn).Authenticate(ctx,
 			&pb.AuthenticateRequest{Name: auth.User, Password: auth.Password})
 		if err != nil && !errors.Is(rpctypes.Error(err), rpctypes.ErrAuthNotEnabled) {
-			return err
+			return nil, err
 		}
 		s.token = login.GetToken()
+	}
+	return entry, nil
+}
+
+// list logs in and lists the members.
+func (s *survey) list(ctx context.Context, endpoint string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	entry, err := s.login(ctx, endpoint)
+	if err != nil {
+		return err
 	}
 	list, err := pb.NewClusterClient(entry.conn).MemberList(s.authorized(ctx, entry), &pb.MemberListRequest{})
 	if err != nil {
