@@ -46,8 +46,8 @@ var limitTests = map[string][]string{
 		"runtime/acts.ProposalsThatAreNeverAppliedAreForgotten",
 	},
 	"Looks of the history at trouble":     {"server/diagnosis/incidents.LooksAtTroubleHaveABudget"},
-	"Rows of `sluice top`":                {"server/internal/loads.HeaviestAreFoundAmongManyInBoundedMemory"},
-	"Leases whose clients a member knows": {"server/internal/loads.LeaseCountsOnceForItsLatestClient"},
+	"Rows of `sluice top`":                {"internal/loads.HeaviestAreFoundAmongManyInBoundedMemory"},
+	"Leases whose clients a member knows": {"internal/loads.LeaseCountsOnceForItsLatestClient"},
 	"Nesting in a configuration file":     {"server/config.NestingIsLimited"},
 	"Certificates, keys, CA bundles, revocation lists, age identities, AWS profiles and tokens, benchmark results": {
 		"internal/durable/smallfile.FileIsReadUpToItsLimit", "tests/operations.EndlessFilesAreRefusedByName",

@@ -63,7 +63,7 @@ func TestTurnsPerPut(t *testing.T) {
 	turns := func() map[string]uint64 {
 		n := map[string]uint64{}
 		for _, s := range m.meters.all() {
-			n[s.Name()] = s.Read().Batches
+			n[s.Name()] = s.Batches()
 		}
 		for _, box := range m.mailboxes() {
 			if st := box.Stats(); st.Name == "replicate-ticks" {
@@ -126,10 +126,10 @@ func BenchmarkPut(b *testing.B) {
 			b.ReportAllocs()
 			b.ResetTimer()
 			began := processCPU(b)
-			syncs := m.meters.persist.Meter().Read().Batches
+			syncs := m.meters.persist.Meter().Batches()
 			many(put, callers, b.N)
 			b.ReportMetric(float64(processCPU(b)-began)/1000/float64(b.N), "us/put")
-			b.ReportMetric(float64(m.meters.persist.Meter().Read().Batches-syncs)/float64(b.N), "syncs/put")
+			b.ReportMetric(float64(m.meters.persist.Meter().Batches()-syncs)/float64(b.N), "syncs/put")
 			b.StopTimer()
 			if err := m.Stop(b.Context()); err != nil {
 				b.Fatal(err)

@@ -2,8 +2,6 @@ package tracing
 
 import (
 	"cmp"
-	"path"
-	"strconv"
 	"strings"
 	"time"
 
@@ -33,14 +31,6 @@ func (t *Tracer) Calls() Calls {
 	c.Reads, c.ReadSeconds = t.calls.Reads.Read()
 	c.Writes, c.WriteSeconds = t.calls.Writes.Read()
 	return c
-}
-
-// HeaviestWork returns the calls that took the most time to read or apply in the last minute. It names a key prefix.
-func (t *Tracer) HeaviestWork() calls.Work {
-	if t == nil {
-		return calls.Work{}
-	}
-	return t.calls.Work.Heaviest(Clock())
 }
 
 // SlowestTraces returns the exported calls that no later one has exceeded, the slowest first.
@@ -77,9 +67,7 @@ func (t *Tracer) Count(trip *Trip) {
 	case t == nil || trip.Waits && trip.Step:
 		return
 	case !trip.fromClient():
-		if trip.Work >= calls.WorkMin {
-			t.calls.Work.Add(calls.Work{Method: calls.Expiry, Seconds: trip.Work.Seconds()}, trip.Ended)
-		}
+		t.cfg.Clients.Expired(trip.Work)
 		return
 	case !timed:
 		t.calls.Untimed.Add(0)
@@ -97,52 +85,4 @@ func (t *Tracer) Count(trip *Trip) {
 	} else if trip.Conflict {
 		t.calls.Conflicts.Add(1)
 	}
-	if timed {
-		t.noteWork(trip)
-	}
-}
-
-// sendTimePerByte estimates the CPU time of sending a response, which no trip includes. A list of cached values costs
-// little else.
-const sendTimePerByte = time.Nanosecond
-
-// noteWork enters an expensive call into the log of work.
-func (t *Tracer) noteWork(trip *Trip) {
-	var read int64
-	if trip.Queued == 0 {
-		read = trip.Bytes
-	}
-	if work := trip.Work + time.Duration(read)*sendTimePerByte; work >= calls.WorkMin && !trip.small() {
-		t.calls.Work.Add(calls.Work{
-			Method: path.Base(trip.Method), Client: trip.Client, User: trip.User, Seconds: work.Seconds(),
-			Read: float64(read), Prefix: strconv.Quote(calls.Prefix(trip.firstKey())),
-		}, trip.Ended)
-	}
-}
-
-const smallRequestBytes = 32 << 10 // with the response
-
-// small reports whether a request can only have touched little data. Work is elapsed time, so if such a request has
-// much of it, the member was preempted.
-func (t *Trip) small() bool {
-	if t.Asker == nil || t.Bytes > smallRequestBytes {
-		return false
-	}
-	switch op := t.Asker.Operation(); op.Name {
-	case "put", "txn", "lease_grant":
-		return op.RangeKey == ""
-	case "range", "range_streaming", "delete_range":
-		return len(op.Attrs) > 1 && op.Attrs[1].Text == "" // the end of the range
-	}
-	return false
-}
-
-// firstKey relies on the keys being the first attributes of an operation.
-func (t *Trip) firstKey() string {
-	if t.Asker != nil {
-		if op := t.Asker.Operation(); len(op.Attrs) > 0 {
-			return cmp.Or(op.RangeKey, op.Attrs[0].Text, op.Attrs[min(1, len(op.Attrs)-1)].Text)
-		}
-	}
-	return ""
 }

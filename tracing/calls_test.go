@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"sluice/internal/calls"
+	"sluice/internal/loads"
 )
 
 func TestRecordCountsWhatAClientWouldComplainOf(t *testing.T) {
@@ -110,7 +111,7 @@ func TestAnyCallButALoginOrAnExpensiveReadCanBeTheVictimOfAFlood(t *testing.T) {
 func TestNilTracerRecordsNoCalls(t *testing.T) {
 	var tracer *Tracer
 	tracer.Count(&Trip{Method: "/etcdserverpb.KV/Range"})
-	if tracer.Calls().Reads != 0 || tracer.HeaviestWork().Method != "" || tracer.FastestAcks() != nil {
+	if tracer.Calls().Reads != 0 || tracer.FastestAcks() != nil {
 		t.Error("a nil Tracer reports calls")
 	}
 }
@@ -127,40 +128,11 @@ func TestALeaseRequestBehindOneSlowSyncBlamesTheDisk(t *testing.T) {
 	}
 }
 
-type fixedOperation Operation
-
-func (o fixedOperation) Operation() Operation { return Operation(o) }
-
-func TestPreemptedSmallRequestIsNotHeavyWork(t *testing.T) {
-	single, keys := []Attr{{Text: "/a/"}, {}}, []Attr{{Text: "/a/"}, {Text: "/a0"}}
-	for _, c := range []struct {
-		op    fixedOperation
-		bytes int64
-		heavy bool
-	}{
-		{fixedOperation{Name: "put", Attrs: single[:1]}, smallRequestBytes, false},
-		{fixedOperation{Name: "put", Attrs: single[:1]}, smallRequestBytes + 1, true},
-		{fixedOperation{Name: "txn", Attrs: keys}, 100, false},
-		{fixedOperation{Name: "txn", Attrs: keys, RangeKey: "/a/"}, 100, true},
-		{fixedOperation{Name: "range", Attrs: single}, 100, false},
-		{fixedOperation{Name: "range_streaming", Attrs: keys}, 100, true},
-		{fixedOperation{Name: "delete_range", Attrs: keys}, 100, true},
-		{fixedOperation{Name: "lease_grant"}, 100, false},
-		{fixedOperation{Name: "lease_revoke"}, 100, true},
-	} {
-		tracer := NewTracer(Config{})
-		tracer.Count(&Trip{Method: "/KV/Call", Ended: Clock(), Work: time.Second, Bytes: c.bytes, Asker: c.op})
-		if got := tracer.HeaviestWork(); (got.Count > 0) != c.heavy {
-			t.Errorf("%+v: the heaviest work is %+v", c, got)
-		}
-	}
-}
-
 func TestExpiryOfALargeLeaseIsHeavyWork(t *testing.T) {
-	for work, want := range map[time.Duration]string{calls.WorkMin: calls.Expiry, calls.WorkMin - 1: ""} {
+	for work, want := range map[time.Duration]string{time.Second: loads.Expiry, time.Millisecond: ""} {
 		tracer := NewTracer(Config{})
 		tracer.Count(&Trip{Method: "lease.revoke", Ended: Clock(), Work: work})
-		if got := tracer.HeaviestWork(); got.Method != want {
+		if got := tracer.cfg.Clients.Standouts(time.Minute, 0).Work; got.Method != want {
 			t.Errorf("after %v, the heaviest work is %+v", work, got)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/loads"
 	"sluice/internal/pacer"
 	"sluice/tracing/internal/budget"
-	"sluice/tracing/internal/flood"
 	"sluice/tracing/internal/sampling"
 )
 
@@ -97,7 +97,7 @@ type (
 		DiskBound bool
 		Stalls    []stall
 		Job       pacer.Kind
-		Load      *flood.Load
+		Load      *loads.Traffic
 		Floors    *floors
 		NoSpans   bool // spans were wanted, but none will be exported
 	}

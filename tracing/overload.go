@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"sluice/internal/cause"
-	"sluice/tracing/internal/flood"
+	"sluice/internal/loads"
 )
 
 // From these rates in bytes per second, a flood explains queues and a lack of CPU time, and also a busy disk.
@@ -12,16 +12,16 @@ const floodsCPU, floodsDisk = 1 << 20, 16 << 20
 
 // flood returns the rate of a client that floods the cluster, or 0, and the member that it writes to.
 func (e *evidence) flood(pieces []piece) (rate float64, member uint64) {
-	loads := map[uint64]flood.Load{}
+	traffic := map[uint64]loads.Traffic{}
 	if e.own.load != nil {
-		loads[e.self] = *e.own.load
+		traffic[e.self] = *e.own.load
 	}
 	for i := range e.others {
 		if s := &e.others[i]; s.load != nil {
-			loads[s.Member] = *s.load
+			traffic[s.Member] = *s.load
 		}
 	}
-	rate, member = flood.Find(loads)
+	rate, member = loads.FindFlood(traffic)
 	if rate < floodsDisk && slices.ContainsFunc(pieces, func(p piece) bool {
 		c := e.blame(p)
 		return cause.Of(c.word) == cause.Disk && e.alwaysSlow(p, c)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"sluice/tracing/internal/flood"
+	"sluice/internal/loads"
 )
 
 // This file has the compact form of wireAnswers. Numbers are varints, and each time is relative to the one before it.
@@ -26,7 +26,7 @@ type compactCodec struct {
 	words   dictionary[string]
 	stalls  dictionary[stall]
 	pauses  dictionary[wireStamp]
-	loads   dictionary[*flood.Load]
+	loads   dictionary[*loads.Traffic]
 	floors  dictionary[*floors]
 }
 
@@ -71,7 +71,7 @@ func (c *compactCodec) story(s *wireStory) {
 	codeList(c, &s.Stalls, storyStallsMax, func(st *stall) { c.stalls.code(c, st, c.stall) })
 	c.word((*string)(&s.Job))
 	if hasLoad {
-		c.loads.code(c, &s.Load, func(l **flood.Load) { c.load(allocate(l)) })
+		c.loads.code(c, &s.Load, func(l **loads.Traffic) { c.load(allocate(l)) })
 	}
 	if hasFloors {
 		c.floors.code(c, &s.Floors, func(f **floors) { c.floorsOf(allocate(f)) })
@@ -110,10 +110,10 @@ func (c *compactCodec) stall(s *stall) {
 	c.word(&s.Cause)
 }
 
-func (c *compactCodec) load(l *flood.Load) {
+func (c *compactCodec) load(l *loads.Traffic) {
 	c.float(&l.Written)
 	c.float(&l.Events)
-	for _, flow := range []*flood.Flow{&l.Heaviest, &l.Busiest, &l.Lightest} {
+	for _, flow := range []*loads.Flow{&l.Heaviest, &l.Busiest, &l.Lightest} {
 		client := uint64(flow.Client)
 		c.uint(&client)
 		if c.decoding {

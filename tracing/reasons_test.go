@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sluice/internal/cause"
-	"sluice/tracing/internal/flood"
+	"sluice/internal/loads"
 )
 
 // This file states the reasons for the clauses that no recorded request depends on.
@@ -172,7 +172,7 @@ func TestLackOfCPUTimeExplainsOnlyWhatItCan(t *testing.T) {
 		}), culprit{blameFollower, 2}},
 		"one long wait among long idle times": {starves(stalled(VerdictCPU, 205, 1205, 590, 400)), culprit{blameNetwork, 2}},
 		"many events beside a slow sync": {also(spends(1, 200), func(e *evidence) {
-			e.own.load = &flood.Load{Events: fanOutMin}
+			e.own.load = &loads.Traffic{Events: fanOutMin}
 		}), culprit{partFsync, 1}},
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	codepb "google.golang.org/genproto/googleapis/rpc/code"
+
+	"sluice/internal/calls"
 )
 
 // Record is the verdict on one request that was slow: where its time went, and which stage is to blame. It is a log
@@ -55,7 +57,8 @@ type Part struct {
 func (req *request) record(member string, pieces []piece, wall int64) Record {
 	trip := &req.trip
 	r := Record{
-		At: time.Unix(0, trip.Arrived+wall), Method: trip.Method, Member: member, Client: trip.Client, User: trip.User,
+		At: time.Unix(0, trip.Arrived+wall), Method: trip.Method, Member: member, Client: trip.Client,
+		User: calls.Client{User: trip.User, Certificate: trip.Certificate}.Name(),
 		Took: time.Duration(trip.Ended - trip.Arrived), Code: codeName(trip.Code), Term: trip.Term, Index: trip.Index,
 		Revision: trip.Revision, Bytes: trip.Bytes, Blame: req.blame, Where: req.where, Cause: req.cause,
 		Parts: make([]Part, 0, len(pieces)),

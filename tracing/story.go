@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"sluice/internal/loads"
 	"sluice/internal/pacer"
-	"sluice/tracing/internal/flood"
 )
 
 // Story is what the trails of one member say about one request. A zero Stamp stands for what they do not know, or no
@@ -35,7 +35,7 @@ type Story struct {
 	// diskBound says that the member's disk took most of the time of a lease request.
 	diskBound bool
 	// load and floors describe the member at the time of the lookup. Either may be nil.
-	load   *flood.Load
+	load   *loads.Traffic
 	floors *floors
 
 	// Round is that of a linearizable read. Peer says who asked.

@@ -6,10 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice/internal/calls"
+	"sluice/internal/loads"
 	"sluice/internal/periodic"
 	"sluice/tracing/internal/budget"
-	"sluice/tracing/internal/flood"
 	"sluice/tracing/metrics"
 )
 
@@ -28,12 +27,11 @@ type survey struct {
 	// Requests write these, and each round resets them.
 	requests, waited atomic.Int64
 	samples          [surveySamples]atomic.Pointer[request]
-	clients          flood.Meter
 
-	load   atomic.Pointer[flood.Load] // written by each round, read for verdicts
-	busy   atomic.Bool                // the last round had requests
-	spared map[uint64]int64           // see lookup
-	events float64                    // delivered until the previous round
+	load   atomic.Pointer[loads.Traffic] // written by each round, read for verdicts
+	busy   atomic.Bool                   // the last round had requests
+	spared map[uint64]int64              // see lookup
+	events float64                       // delivered until the previous round
 }
 
 // offer may keep a copy of a finished trip.
@@ -41,14 +39,6 @@ func (s *survey) offer(trip *Trip) {
 	took := trip.Ended - trip.Arrived
 	if took <= 0 || !trip.timed() {
 		return
-	}
-	written := trip.Bytes
-	if trip.Index == 0 {
-		written = 0
-	}
-	// A login or an expensive read sends little, but it is slow by itself and nobody's victim.
-	if trip.Hashing == 0 && (trip.Work < calls.WorkMin || written > 64<<10) {
-		s.clients.Add(trip.Client, trip.User, written, trip.Arrived, trip.Ended)
 	}
 	s.requests.Add(1)
 	// The request takes each slot with a probability that is its share of the waiting so far.
@@ -67,8 +57,8 @@ func (s *survey) offer(trip *Trip) {
 }
 
 // measureLoad records the load of a round. events counts all watch events so far.
-func (s *survey) measureLoad(elapsed time.Duration, events float64) {
-	load := s.clients.Take(elapsed)
+func (s *survey) measureLoad(clients *loads.Tracker, elapsed time.Duration, events float64) {
+	load := clients.Traffic(elapsed)
 	load.Events, s.events = (events-s.events)/elapsed.Seconds(), events
 	s.load.Store(&load)
 }
@@ -103,7 +93,7 @@ func (t *Tracer) runSurvey(ctx context.Context) {
 		if now-last < int64(surveyEvery/2) { // the previous tick was late
 			continue
 		}
-		t.survey.measureLoad(time.Duration(now-last), (*metrics.TraceMetrics)(t.cfg.Metrics).WatchEvents())
+		t.survey.measureLoad(t.cfg.Clients, time.Duration(now-last), t.cfg.Metrics.WatchEvents())
 		last = now
 		if t.survey.requests.Load() > 0 && t.budget.Rest(budget.Survey, now) > 0 {
 			t.counters.surveySkipped.Inc() // the next round's samples are drawn from these requests too

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sluice/internal/cause"
-	"sluice/tracing/internal/flood"
+	"sluice/internal/loads"
 )
 
 func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
@@ -42,9 +42,9 @@ func TestVerdictLooksBehindTheLongestStep(t *testing.T) {
 		}
 	}
 	flooded := func(e *evidence) {
-		heavy := flood.Flow{Rate: 30 << 20, InFlight: 100, Size: 32 << 10}
-		e.others[0].load = &flood.Load{Written: heavy.Rate, Heaviest: heavy, Busiest: heavy}
-		e.own.load = &flood.Load{Lightest: flood.Flow{Rate: 1000, InFlight: 1}}
+		heavy := loads.Flow{Rate: 30 << 20, InFlight: 100, Size: 32 << 10}
+		e.others[0].load = &loads.Traffic{Written: heavy.Rate, Heaviest: heavy, Busiest: heavy}
+		e.own.load = &loads.Traffic{Lightest: loads.Flow{Rate: 1000, InFlight: 1}}
 	}
 	behind := func(batches ...Stamp) func(*evidence) {
 		return func(e *evidence) { e.own.Persist, e.own.Persisted = disk(166, 206, 0, 40), batches }
@@ -67,10 +67,10 @@ func TestVerdictLooksBehindTheLongestStep(t *testing.T) {
 			e.others, e.starved = nil, peers.update(nil, ms(1200))
 		}, culprit{VerdictCPU, 2}},
 		"watchers that take the CPU": {func(e *evidence) {
-			e.own.stalls, e.own.load = busy, &flood.Load{Events: fanOutMin}
+			e.own.stalls, e.own.load = busy, &loads.Traffic{Events: fanOutMin}
 		}, culprit{cause.Watchers, 1}},
 		"fewer watchers": {func(e *evidence) {
-			e.own.stalls, e.own.load = busy, &flood.Load{Events: fanOutMin - 1}
+			e.own.stalls, e.own.load = busy, &loads.Traffic{Events: fanOutMin - 1}
 		}, culprit{VerdictCPU, 1}},
 		"pause whose wait for a CPU is counted later": {func(e *evidence) {
 			e.own.Pauses, e.own.stalls = []Stamp{stamp(-10, 205)}, stalled(VerdictCPU, 205, 805, 590, 400)

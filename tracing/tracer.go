@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/calls"
+	"sluice/internal/loads"
 	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/tracing/internal/budget"
@@ -48,6 +49,7 @@ type Config struct {
 	Exporter Exporter              // nil: there are records, but no spans
 	Logger   *zap.Logger           // nil discards
 	Metrics  *metrics.TraceMetrics // nil discards
+	Clients  *loads.Tracker        // which the member's services feed; nil has no calls
 	// IgnoreParent applies Samples to every request, whatever the client's traceparent says about sampling.
 	IgnoreParent bool
 	// Buffer, if set, receives the spans instead of Exporter.
@@ -124,6 +126,9 @@ func NewTracer(cfg Config) *Tracer {
 	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	if cfg.Metrics == nil {
 		cfg.Metrics = metrics.New(false).Trace
+	}
+	if cfg.Clients == nil {
+		cfg.Clients = loads.NewTracker()
 	}
 	if cfg.Mailbox <= 0 {
 		cfg.Mailbox = mailboxDefault

@@ -16,7 +16,9 @@ type Trip struct {
 	State   string // the client's W3C tracestate header, not yet validated
 	Client  string // remote address
 	User    string // empty without auth
-	Lease   int64  // that a "lease.revoke" ends: its Expire stamp says when that ran out; 0 for all others
+	// Certificate is the common name of the client's certificate, if it has one.
+	Certificate string
+	Lease       int64 // that a "lease.revoke" ends: its Expire stamp says when that ran out; 0 for all others
 
 	Arrived int64 // its handler begins, or the transport first holds it back; see also Received
 	Ended   int64 // its answer is given to the transport
@@ -128,8 +130,6 @@ func (t *Trip) changesMembers() bool {
 type Operation struct {
 	Name  string // empty for none
 	Attrs []Attr
-	// RangeKey starts the first key range of a transaction, which is where its work probably is. No span shows it.
-	RangeKey string
 }
 
 // Asker knows the request that a Trip is of.

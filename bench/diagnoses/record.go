@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 )
 
 // requestsKept is the number of slow requests whose evidence a trial keeps.
@@ -36,7 +36,7 @@ func (c *cluster) record(ctx context.Context, o *outcome, member int) error {
 	return err
 }
 
-func (c *cluster) report(ctx context.Context, member int) (r statuspage.Report, err error) {
+func (c *cluster) report(ctx context.Context, member int) (r report.Report, err error) {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -59,23 +59,23 @@ func (c *cluster) report(ctx context.Context, member int) (r statuspage.Report, 
 }
 
 // essentials returns the parts of a report that the advice reads.
-func essentials(r statuspage.Report) statuspage.Report {
-	c := &statuspage.Cluster{Self: r.Cluster.Self, Leader: r.Cluster.Leader, Findings: r.Cluster.Findings}
+func essentials(r report.Report) report.Report {
+	c := &report.Cluster{Self: r.Cluster.Self, Leader: r.Cluster.Leader, Findings: r.Cluster.Findings}
 	for _, m := range r.Cluster.Members {
 		if m.Figures != nil {
-			m.Figures = &statuspage.Figures{Clients: m.Figures.Clients}
+			m.Figures = &report.Figures{Clients: m.Figures.Clients}
 		}
 		m.Health, m.PeerURL = nil, ""
 		c.Members = append(c.Members, m)
 	}
-	tunings := map[string]*statuspage.Tuning{}
+	tunings := map[string]*report.Tuning{}
 	for id, t := range r.Tuning {
-		tunings[id] = &statuspage.Tuning{
-			Settings: t.Settings, Ceilings: t.Ceilings, Recent: t.Recent, Calls: t.Calls, Work: t.Work, Acks: t.Acks,
-			Election: t.Election, Process: statuspage.Process{Tracing: t.Tracing},
+		tunings[id] = &report.Tuning{
+			Settings: t.Settings, Ceilings: t.Ceilings, Recent: t.Recent, Calls: t.Calls, Standouts: t.Standouts, Acks: t.Acks,
+			Election: t.Election, Process: report.Process{Tracing: t.Tracing},
 		}
 	}
-	return statuspage.Report{Cluster: c, Tuning: tunings}
+	return report.Report{Cluster: c, Tuning: tunings}
 }
 
 // fractions matches the values in JSON whose many digits would not compress.

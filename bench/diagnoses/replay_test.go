@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/trials"
 )
@@ -16,9 +17,9 @@ import (
 func TestAdviceIsRightOrDoubtfulInTheRecordedTrials(t *testing.T) {
 	recorded, counts := trials.Recorded(t), map[score]float64{}
 	for _, trial := range recorded {
-		var report statuspage.Report
-		testkit.Check(t, json.Unmarshal(trial.Report, &report))
-		advice := report.Advise(statuspage.Report{})
+		var recorded report.Report
+		testkit.Check(t, json.Unmarshal(trial.Report, &recorded))
+		advice := rules.Advise(recorded, report.Report{})
 		s := scoreAdvice(trial.Causes, advice)
 		counts[s]++
 		if s != right {

@@ -8,7 +8,7 @@ import (
 
 	"sluice/internal/cause"
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/trials"
 )
 
@@ -80,7 +80,7 @@ func mentionsAll(c trials.Cause, text string) bool {
 }
 
 // scoreAdvice accepts the right finding, unless a wrong cause follows it.
-func scoreAdvice(causes []trials.Cause, advice advice.Advice) score {
+func scoreAdvice(causes []trials.Cause, advice report.Advice) score {
 	finding, _, _ := strings.Cut(advice.Summary, ". ")
 	s := scoreLoadAdvice(causes, advice)
 	if advice.Finding != "" && namesFinding(causes, finding) && (advice.Headline == "" || s != wrong) {
@@ -89,7 +89,7 @@ func scoreAdvice(causes []trials.Cause, advice advice.Advice) score {
 	return s
 }
 
-func scoreLoadAdvice(causes []trials.Cause, advice advice.Advice) score {
+func scoreLoadAdvice(causes []trials.Cause, advice report.Advice) score {
 	a, whole := diagnosis{cause: string(advice.Bottleneck), unsure: advice.Unsure}, oneLine(advice.Text())
 	sentence := cmp.Or(advice.Headline, advice.Summary)
 	if advice.Finding != "" && advice.Headline == "" { // a finding is a fact, but this one is not the cause

@@ -13,7 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/trials"
 )
 
@@ -49,7 +49,7 @@ type outcome struct {
 	sampled               experience // the part of during that the members have had time to add to their records
 	since                 time.Time  // when the fault began
 	disturbed             bool       // by the hypervisor
-	advice                advice.Advice
+	advice                report.Advice
 	votes                 map[string]votes
 	status                string
 	silent                []string // the tools that were

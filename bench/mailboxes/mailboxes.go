@@ -77,20 +77,20 @@ func runLoad(out *term.Writer, s flags.Scenario[load], rounds int, measure func(
 			r, err := measure(size)
 			if err != nil {
 				s.About += fmt.Sprintf("; unfinished, in round %d of %d", round+1, rounds)
-				report(out, s, results)
+				printResults(out, s, results)
 				return fmt.Errorf("%s: %s: %w", s.Name, size, err)
 			}
 			results[size] = append(results[size], r)
 		}
 	}
-	report(out, s, results)
+	printResults(out, s, results)
 	return nil
 }
 
 // defaults is the size of the runs that change nothing.
 const defaults = "defaults"
 
-func report(out *term.Writer, s flags.Scenario[load], results map[string][]result) {
+func printResults(out *term.Writer, s flags.Scenario[load], results map[string][]result) {
 	if len(results) == 0 {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 	"sluice/bench/launch"
 	"sluice/bench/process"
 	"sluice/server/cli/tune"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 )
 
 const runTimeout = time.Minute
@@ -22,7 +22,7 @@ type result struct {
 	eventMillis  float64 // p99 from put to event; 0 without watchers
 	failed       int
 	peakMiB      float64 // of the member with the highest peak
-	advice       advice.Advice
+	advice       report.Advice
 }
 
 // runOnce runs a load on new members, because a member keeps the memory of earlier runs.

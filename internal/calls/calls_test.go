@@ -2,7 +2,6 @@ package calls
 
 import (
 	"encoding/json"
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"testing"
@@ -60,21 +59,6 @@ func TestRecordAgreesWithAListOfAllCalls(t *testing.T) {
 			g.Longest() < longest || g.Longest() > 2*longest || len(g.Peaks) > peaksMax {
 			t.Fatalf("seed %d: got %+v, want %d calls of up to %v", seed, g, 100-first, longest)
 		}
-	}
-}
-
-func TestHeaviestWorkSurvivesManyLightClientsAndThenExpires(t *testing.T) {
-	var l WorkLog
-	for i := range int64(1000) {
-		l.Add(Work{Method: "Txn", Client: fmt.Sprint("heavy:", i), Seconds: 1}, i*second/50)
-		l.Add(Work{Method: "Txn", Client: fmt.Sprint(i, ":1"), Seconds: 0.5}, i*second/50)
-	}
-	l.Add(Work{Method: "Txn", Client: "heavy:1", Seconds: 0.01}, 20*second)
-	if w := l.Heaviest(21 * second); w.Client != "heavy:999" || w.Count != 1001 || len(l.slots[0].list) != workersMax {
-		t.Errorf("got %+v among %d", w, len(l.slots[0].list))
-	}
-	if w := l.Heaviest(81 * second); w != (Work{}) {
-		t.Errorf("a minute later: %+v", w)
 	}
 }
 

@@ -21,7 +21,6 @@ const (
 type Recorder struct {
 	Reads, Writes, Untimed Counter
 	Unserved, Conflicts    atomic.Int64 // see Record
-	Work                   WorkLog
 	Traces                 TraceLog
 
 	mu     sync.Mutex       // guards groups

@@ -20,6 +20,14 @@ const (
 	Unknown  = "unknown"
 )
 
+// The advice also gives these answers.
+const (
+	Clients  = "clients"  // the cluster could serve more than it is asked for
+	Idle     = "idle"     // there is too little load to judge
+	Alarm    = "alarm"    // an alarm rejects requests
+	Capacity = "capacity" // a database or volume is nearly full
+)
+
 // OfVerdict is like Of for a verdict about a member, which may be empty. The verdict consensus is a wait for a leader
 // if it is about no member. Otherwise, that member has lost the request's timestamps.
 func OfVerdict(verdict, member string) string {

@@ -44,7 +44,9 @@ type Condition struct {
 	Level    Level    `json:"level"`
 	Kind     Kind     `json:"kind"`
 	Member   string   `json:"member,omitempty"` // hexadecimal ID; empty if it is about the whole cluster
+	Peer     string   `json:"peer,omitempty"`   // likewise, of the other end of a link
 	Text     string   `json:"text"`
+	Cause    string   `json:"cause,omitempty"`    // a constant of package cause, if it explains delays
 	Commands []string `json:"commands,omitempty"` // for a POSIX shell, in order
 	Runbook  string   `json:"runbook,omitempty"`  // a section of the manual
 	Rank     int64    `json:"rank,omitempty"`     // orders conditions of one kind, the highest first
@@ -98,6 +100,16 @@ func (c Condition) Reveal() Condition {
 func (c Condition) Ranked(delay time.Duration) Condition {
 	c.Rank = delay.Microseconds()
 	return c
+}
+
+// Joins reports whether c is about the link between two members.
+func (c Condition) Joins(a, b string) bool {
+	return c.Peer != "" && (c.Member == a && c.Peer == b || c.Member == b && c.Peer == a)
+}
+
+// Repeats reports whether two conditions state the same fact.
+func (c Condition) Repeats(other Condition) bool {
+	return c.Kind == other.Kind && (c.Text == other.Text || c.Joins(other.Member, other.Peer))
 }
 
 // If returns a list that has c if it holds.

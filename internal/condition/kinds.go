@@ -236,7 +236,8 @@ var table = []Spec{
 	},
 	{
 		Kind: Slow, Runbook: "requests-are-slow", Alerts: "SluiceFsyncSlow SluiceQuorumSlow SluiceApplySlow",
-		Meaning: "A batch has taken 131 ms, a message has waited 250 ms, or many calls keep failing or taking 500 ms.",
+		Meaning: "WAL syncs take 50 ms on average, a batch has taken 131 ms, a message has waited 250 ms, or many " +
+			"calls keep failing or taking 500 ms.",
 	},
 	{
 		Kind: Saturated, Runbook: "requests-are-slow",

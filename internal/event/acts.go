@@ -62,12 +62,15 @@ func MemberChange(id uint64, name string, peerURLs []string, change, client stri
 	}
 	e := New(Membership, "The member %s was %s%s.", cmp.Or(name, text.Hex(id)), change, by)
 	e.Client = client
+	if change == Added || change == AddedAsLearner {
+		e.Planned = cmp.Or(name, text.Hex(id))
+	}
 	return e.Keyed("%x %s %x", id, change, crc32.ChecksumIEEE(fmt.Append(nil, peerURLs)))
 }
 
 // On returns the event with a member's name in place of Member.
 func (e Event) On(member string) Event {
-	for _, field := range []*string{&e.Text, &e.Key, &e.Client} {
+	for _, field := range []*string{&e.Text, &e.Key, &e.Client, &e.Planned} {
 		*field = strings.Replace(*field, Member, member, 1)
 	}
 	return e

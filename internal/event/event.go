@@ -49,6 +49,9 @@ type Event struct {
 	// Count is the least number of combined repeats. The other fields describe the largest, or else the latest.
 	Count int `json:"count,omitempty"`
 
+	// Planned names a member whose absence the event explains: it was added, or starts in place of etcd.
+	Planned string `json:"planned,omitempty"`
+
 	// Only a reader who may see keys gets these. See ForReader.
 	Names   string `json:"names,omitempty"`   // continues Text before its full stop, as in " under /svc/"
 	Command string `json:"command,omitempty"` // undoes it, in a shell

@@ -72,3 +72,17 @@ func index(list []propose.Share, name string) int {
 func hides(earlier, later *propose.Share) bool {
 	return earlier.Regulates() && later.Regulates() && !earlier.OfUser && strings.HasPrefix(later.Prefix, earlier.Prefix)
 }
+
+// Limiting returns the subject of the rule that most probably limits a user's calls below a prefix, or "".
+func Limiting(list []propose.Share, user, prefix string) string {
+	list = slices.DeleteFunc(slices.Clone(list), func(s propose.Share) bool {
+		limits := s.ReadBytesPerSecond > 0 || s.RequestsPerSecond > 0 || s.BytesPerSecond > 0 || s.WaitingMax > 0
+		return !limits || s.OfUser && s.User != user
+	})
+	for _, s := range list {
+		if len(list) == 1 || s.OfUser || strings.HasPrefix(prefix, s.Prefix) || prefix != "" && strings.HasPrefix(s.Prefix, prefix) {
+			return Subject(s)
+		}
+	}
+	return ""
+}

@@ -89,7 +89,7 @@ func (w *Set) missingLinks() (found []condition.Condition) {
 	}
 	for _, l := range health.MissingLinks(w.peers(), w.settled) {
 		c := condition.Link.Warn("%s is not connected to %s, although both are running.", names[l.From], names[l.To])
-		c.Member = text.Hex(l.From)
+		c.Member, c.Peer = text.Hex(l.From), text.Hex(l.To)
 		found = append(found, c)
 	}
 	return found

@@ -17,7 +17,7 @@ import (
 	"sluice/internal/httpmethod"
 	"sluice/runtime/offline/usage"
 	"sluice/runtime/settings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/browser"
 	"sluice/server/internal/caller"
 	"sluice/server/internal/privilege/hide"
@@ -82,7 +82,7 @@ type Answer struct {
 
 // Cluster is the body of a response at ClusterPath.
 type Cluster struct {
-	statuspage.Report
+	report.Report
 	ClientURLs map[string][]string `json:"client_urls"` // by member ID
 	Auth       bool                `json:"auth_enabled"`
 }
@@ -110,7 +110,9 @@ func Remote(cfg Config) http.Handler {
 			ctx, identified := caller.Track(r.Context())
 			if err := cfg.root(r.WithContext(ctx)); err != nil {
 				cfg.Logger.Warn("refused a request for the settings", zap.String("remote-addr", r.RemoteAddr), zap.Error(err))
-				w.Header().Set("WWW-Authenticate", `Basic realm="sluice"`)
+				if r.Header.Get("Sec-Fetch-Mode") != "cors" { // the page has a login of its own, and wants no dialog
+					w.Header().Set("WWW-Authenticate", `Basic realm="sluice"`)
+				}
 				refuse(w, http.StatusUnauthorized, err)
 				return
 			}

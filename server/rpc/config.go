@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"sluice/internal/event"
+	"sluice/internal/loads"
 	"sluice/server/h2"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
@@ -42,6 +43,9 @@ const (
 
 // Config is what a Server is built with. Zero fields get etcd's defaults.
 type Config struct {
+	// Clients counts the calls by client. It may be nil.
+	Clients *loads.Tracker
+
 	ServerVersion string // such as "3.7.3"; in Status
 
 	RequestBytesMax  int64         // --max-request-bytes

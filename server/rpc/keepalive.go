@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/calls"
+	"sluice/internal/loads"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/response"
 	"sluice/stages/apply/auth"
@@ -129,7 +130,7 @@ func (k *keepAlives) single(ctx context.Context, id int64) error {
 	if err != nil {
 		return err
 	}
-	k.holdLease(k.ss.conn, id)
+	k.loads.Leases.Hold(id, k.clientOf(k.ss.from))
 	return k.send(r, k.ss.ServerStream.SendMsg)
 }
 
@@ -149,7 +150,7 @@ func (k *keepAlives) burst(ctx context.Context, ids []int64) (n int, err error) 
 	for i, ttl := range ttls {
 		r := renewed(header, ids[i], ttl)
 		k.trace(ctx, ids[i], r, nil)
-		k.holdLease(k.ss.conn, ids[i])
+		k.loads.Leases.Hold(ids[i], k.clientOf(k.ss.from))
 		if err := k.send(r, k.queued.SendHeld); err != nil {
 			return i, err
 		}
@@ -213,6 +214,7 @@ func (s *Server) renew(ctx context.Context, id int64) (*response.Message, error)
 		}
 		if ttl, err = s.renewOnce(ctx, id); errors.Is(err, expire.ErrNotFound) {
 			s.cfg.Tracer.CountRejected(calls.LeaseNotFound)
+			s.count(s.senderOf(ctx), loads.Load{Errors: 1})
 			ttl, err = 0, nil
 		}
 	}

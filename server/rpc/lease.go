@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/server/internal/calltrace"
-	"sluice/server/internal/clientconn"
 	"sluice/server/rpc/internal/release"
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"
@@ -57,7 +56,7 @@ func (s *leaseServer) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (
 	if err != nil {
 		return nil, err
 	}
-	s.holdLease(clientconn.FromContext(ctx), r.ID)
+	s.loads.Leases.Hold(r.ID, s.senderOf(ctx).client)
 	out := res.Message.(*pb.LeaseGrantResponse)
 	out.Header = s.messageHeader(res.Revision)
 	return out, nil

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"maps"
-	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,12 +15,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/clientapi"
+	"sluice/internal/loads"
 	"sluice/server/h2"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/calltrace"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/loads"
 	"sluice/server/internal/response"
 	"sluice/server/internal/serving"
 	"sluice/stages/apply/members"
@@ -116,14 +113,10 @@ func (s *Server) unary(
 	received, sent := messageBytes(req), messageBytes(resp)
 	s.sendAway(ctx, err)
 	took := s.finish(ctx, m, start, err, nil, nil)
-	load := loads.Load{Requests: 1, Received: float64(received), Sent: float64(sent)}
-	if !m.waits {
-		load.Seconds = took.Seconds()
+	if m.waits {
+		took = 0
 	}
-	if clientapi.IsWrite(path.Base(m.name)) {
-		load.Writes = 1
-	}
-	s.count(clientconn.FromContext(ctx), load)
+	s.countUnary(ctx, m, received, sent, start, took, err)
 	traced.End(err, received+sent)
 	if err != nil {
 		return nil, err
@@ -196,7 +189,7 @@ func (s *Server) hotUnary(
 			err = s.status(err)
 		}
 		s.sendAway(ctx, err)
-		s.countCall(ctx, c, r.Len(), s.finish(ctx, m, start, err, c, r))
+		s.countCall(ctx, c, r.Len(), start, s.finish(ctx, m, start, err, c, r), err)
 		if c.told != nil {
 			calltrace.End(ctx, s.cfg.Tracer, c.told, err, c.bytes+r.Len())
 		}
@@ -220,7 +213,7 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	if err == nil {
 		counted := &countedStream{
 			ServerStream: ss, method: m, server: s, traced: traced, audited: audited,
-			conn: clientconn.FromContext(ss.Context()),
+			from: s.senderOf(ss.Context()),
 		}
 		class := m.class
 		if hasLeader {
@@ -244,11 +237,11 @@ type countedStream struct {
 	ctx     context.Context
 	method  *method
 	server  *Server
-	conn    *clientconn.Conn // nil for one that is not ours
-	traced  *calltrace.Call  // nil without a tracer
-	audited *audit.Call      // nil without an audit log
-	ranged  bool             // it is a RangeStream, which is counted as one call at its end
-	sent    int              // bytes of a RangeStream
+	from    sender
+	traced  *calltrace.Call // nil without a tracer
+	audited *audit.Call     // nil without an audit log
+	ranged  bool            // it is a RangeStream, which is counted as one call at its end
+	sent    int             // bytes of a RangeStream
 }
 
 func (c *countedStream) Context() context.Context { return c.ctx }
@@ -260,7 +253,7 @@ func (c *countedStream) RecvMsg(m any) error {
 		c.audited.Received(m)
 	}
 	if err == nil && !c.ranged {
-		c.server.count(c.conn, loads.Load{Requests: 1, Received: float64(messageBytes(m))})
+		c.server.count(c.from, loads.Load{Requests: 1, Received: float64(messageBytes(m))})
 	}
 	return err
 }
@@ -281,7 +274,7 @@ func (c *countedStream) send(m any, by func(any) error) error {
 	if err == nil && c.ranged {
 		c.sent += n
 	} else if err == nil {
-		c.server.count(c.conn, loads.Load{Sent: float64(n)})
+		c.server.count(c.from, loads.Load{Sent: float64(n)})
 	}
 	return err
 }

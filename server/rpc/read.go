@@ -217,7 +217,7 @@ type rangeStream struct {
 
 // serveRangeStream answers a Range in chunks that all show one revision. Each takes a view of its own, for as
 // long as it copies, so that a client that reads slowly holds back nothing but its own next chunk.
-func (s *Server) serveRangeStream(ss grpc.ServerStream) error {
+func (s *Server) serveRangeStream(ss grpc.ServerStream) (err error) {
 	c := &call{kind: callRange, chunks: true}
 	defer c.reset() // also when what follows the first message is wrong
 	counted := ss.(*countedStream)
@@ -229,7 +229,8 @@ func (s *Server) serveRangeStream(ss grpc.ServerStream) error {
 	if err != nil {
 		return err
 	}
-	defer func(start time.Time) { s.countCall(ss.Context(), c, counted.sent, s.cfg.Now().Sub(start)) }(s.cfg.Now())
+	start := s.cfg.Now()
+	defer func() { s.countCall(ss.Context(), c, counted.sent, start, s.cfg.Now().Sub(start), err) }()
 	if s.cfg.Tracer == nil {
 		return s.streamRange(ss, c)
 	}

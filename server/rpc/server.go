@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -15,8 +16,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/internal/gates"
+	"sluice/internal/loads"
 	"sluice/server/internal/audit"
-	"sluice/server/internal/loads"
 	"sluice/server/internal/response"
 	"sluice/server/internal/serving"
 	"sluice/server/internal/transport"
@@ -70,7 +71,7 @@ func New(cfg Config, m Member) *Server {
 		writes:  writebudget.New(cfg.ResponseBytesMax, cfg.ReadStall, cfg.RequestTimeout, m, cfg.Buffers),
 		hashing: newHashQueue(max(1, runtime.GOMAXPROCS(0)/2)),
 		methods: make(map[string]*method),
-		loads:   loads.NewTracker(),
+		loads:   cmp.Or(cfg.Clients, loads.NewTracker()),
 	}
 	s.codec = &codec{pool: cfg.Buffers, received: cfg.Metrics.ClientReceivedBytes, sent: cfg.Metrics.ClientSentBytes}
 	s.localTokens = auth.NewSimpleTokens(localTokenTTL, cfg.Now)

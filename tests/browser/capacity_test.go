@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit/need"
 	"sluice/tracing/metrics"
@@ -81,8 +81,8 @@ func TestMemberNamesStayText(t *testing.T) {
 		Metrics: metrics.New(false), Cluster: 1, Self: 2,
 		Members:  func() []statuspage.Known { return []statuspage.Known{{ID: 2, Name: name, ClientURL: name}} },
 		Standing: func() (leader, term uint64) { return 2, 3 },
-		State: func(int, int) statuspage.State {
-			return statuspage.State{AlarmMembers: []findings.Alarm{{Type: "NOSPACE", Member: "2"}}}
+		State: func() *report.Figures {
+			return &report.Figures{AlarmMembers: []report.Alarm{{Type: "NOSPACE", Member: "2"}}}
 		},
 	})
 	front := httptest.NewServer(p.Handler())

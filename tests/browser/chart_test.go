@@ -4,6 +4,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"sluice/server/diagnosis/report"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tracing/metrics"
 )
@@ -15,7 +16,7 @@ func pausedPage(t *testing.T) *tab {
 		Metrics: metrics.New(false), Self: 1,
 		Members:  func() []statuspage.Known { return []statuspage.Known{{ID: 1, Name: "m1"}} },
 		Standing: func() (leader, term uint64) { return 1, 3 },
-		State:    func(int, int) statuspage.State { return statuspage.State{} },
+		State:    func() *report.Figures { return &report.Figures{} },
 	}).Handler())
 	t.Cleanup(front.Close)
 	b := open(t, front.URL+statuspage.PagePath)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/server/diagnosis/report"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
@@ -50,8 +51,8 @@ func TestSlowRequests(t *testing.T) {
 	p := statuspage.New(statuspage.Config{
 		Metrics: metrics, Cluster: 1, Self: 2, Members: func() []statuspage.Known { return []statuspage.Known{{ID: 2, Name: "m2"}} },
 		Standing: func() (leader, term uint64) { return 2, 3 },
-		State: func(int, int) statuspage.State {
-			return statuspage.State{Raft: statuspage.Raft{State: "leader", Term: 3}, Slow: records(at)}
+		State: func() *report.Figures {
+			return &report.Figures{Raft: report.Raft{State: "leader", Term: 3}, Slow: records(at)}
 		},
 	})
 	front := httptest.NewServer(p.Handler())

@@ -14,7 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/programs"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -119,9 +119,9 @@ func TestGoMemLimitSizesTheMemberButRefusesNothing(t *testing.T) {
 	page, err := d.Page(ctx, "/pipeline.json")
 	check(t, err)
 	defer func() { check(t, page.Close()) }()
-	var cluster statuspage.Cluster
+	var cluster report.Cluster
 	check(t, json.NewDecoder(page).Decode(&cluster))
-	lowered := func(g statuspage.Gate) bool { return g.Name == "read-budget-bytes" && g.Limit == "5MiB" }
+	lowered := func(g report.Gate) bool { return g.Name == "read-budget-bytes" && g.Limit == "5MiB" }
 	if f := cluster.Members[0].Figures; f.Memory.Limit != 64<<20 || !slices.ContainsFunc(f.Gates, lowered) {
 		t.Errorf("the page shows %+v and %v", f.Memory, f.Gates)
 	}

@@ -25,7 +25,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/calls"
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/rpc/lockpb"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
@@ -35,7 +35,7 @@ import (
 )
 
 // clusterStatus returns the JSON of sluice status, whatever its exit status.
-func clusterStatus(t *testing.T, d *process.Daemon) (c statuspage.Cluster) {
+func clusterStatus(t *testing.T, d *process.Daemon) (c report.Cluster) {
 	t.Helper()
 	out, _ := exec.CommandContext(bounded(t), testkit.Sluice(t), "status", "-o=json", "--data-dir", d.Dir).Output()
 	check(t, json.Unmarshal(out, &c))
@@ -43,7 +43,7 @@ func clusterStatus(t *testing.T, d *process.Daemon) (c statuspage.Cluster) {
 }
 
 // findingsOfKinds returns the texts of those findings.
-func findingsOfKinds(c statuspage.Cluster, kinds ...condition.Kind) (texts string) {
+func findingsOfKinds(c report.Cluster, kinds ...condition.Kind) (texts string) {
 	for _, f := range c.Findings {
 		if slices.Contains(kinds, f.Kind) {
 			texts += f.Text + "\n"
@@ -70,7 +70,7 @@ func awaitReasons(t *testing.T, d *process.Daemon, want map[calls.Reason]float64
 		check(t, err)
 		response, err := socket.Do(request)
 		check(t, err)
-		var report statuspage.Report
+		var report report.Report
 		check(t, errors.Join(json.NewDecoder(response.Body).Decode(&report), response.Body.Close()))
 		got := map[calls.Reason]float64{}
 		for _, g := range report.Tuning[report.Cluster.Self].Totals.Calls.Reasons {

@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
+	"sluice/internal/cause"
 	"sluice/internal/sleep"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
@@ -170,7 +171,7 @@ func TestAdviceNamesTheLeaderThatHasHandedOver(t *testing.T) {
 	other := c.Members[(slices.Index(c.Members, slow)+1)%3]
 	moveAway(c, slow)
 	putUntil(t, []*process.Daemon{other}, func() bool { return hasHandedOver(t, slow) })
-	var got advice.Advice
+	var got report.Advice
 	wait.For(t, "the advice to mention the change of the leader", func() bool {
 		out, err := exec.CommandContext(t.Context(), other.Program,
 			"tune", "--advise", "-o", "json", "--data-dir", other.Dir).Output()
@@ -178,7 +179,7 @@ func TestAdviceNamesTheLeaderThatHasHandedOver(t *testing.T) {
 		check(t, json.Unmarshal(out, &got))
 		return strings.Contains(string(out), "leader changed from "+slow.Name)
 	})
-	if got.Bottleneck != advice.Network || !slices.Equal(got.Members, []string{slow.Name}) || got.Command != "" {
+	if got.Bottleneck != cause.Network || !slices.Equal(got.Members, []string{slow.Name}) || got.Command != "" {
 		t.Errorf("want the network of %s and no command, got %+v", slow.Name, got)
 	}
 }

@@ -23,7 +23,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/calls"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
@@ -256,7 +256,7 @@ func wantDelayedReadsAreNotSlow(t *testing.T, d *process.Daemon, reads []func(co
 		}
 	}
 	out, _ := runSluice(t, "status", "--data-dir", d.Dir, "-o", "json") // a busy machine can cause a finding
-	var c statuspage.Cluster
+	var c report.Cluster
 	check(t, json.Unmarshal([]byte(out), &c))
 	if longest := c.Calls.Record.Total(calls.Slow).Longest(); longest > 1.8 {
 		t.Errorf("a call counts as slow, with %.1f s: %s", longest, c.Calls.Text)

@@ -52,7 +52,12 @@ func (b bulkLoad) requestBytes() int64   { return b.putsPerRequest() * (b.valueB
 
 func (s *sim) startBulkLoad(ctx context.Context, running *sync.WaitGroup) {
 	if s.bulk.dataBytes > 0 {
-		running.Go(func() { s.overwrite(ctx, s.newClient("bulk load"), s.dice("bulk load")) })
+		r := s.newClient("bulk load")
+		s.heavy = []string{r.host.Addr.String(), "root"}
+		if s.proxyHost != nil {
+			s.heavy = append(s.heavy, s.proxyHost.Addr.String())
+		}
+		running.Go(func() { s.overwrite(ctx, r, s.dice("bulk load")) })
 	}
 }
 

@@ -122,7 +122,7 @@ func TestSeedsFindKnownFaults(t *testing.T) {
 				if found {
 					t.Logf("found after %d seeds and %v: seed %d, %s", tried, round(time.Since(began)), seed, o.Failure)
 				} else if o.Broken != "" {
-					t.Logf("%s\n%s", report(seed, o), keepLog(seed, dir))
+					t.Logf("%s\n%s", describeOutcome(seed, o), keepLog(seed, dir))
 				}
 				return !found
 			})

@@ -58,7 +58,7 @@ func (s *sim) newNode(role string) *node {
 
 // enlist makes n known to clients and faults, and starts it.
 func (s *sim) enlist(faulty context.Context, n *node) {
-	s.locked(func() { s.nodes = append(s.nodes, n) })
+	s.locked(func() { s.nodes, s.names = append(s.nodes, n), append(s.names, n.Name) })
 	go s.supervise(faulty, n)
 }
 

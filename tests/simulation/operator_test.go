@@ -120,9 +120,11 @@ func (s *sim) harmData(faulty context.Context, d dice, n *node) {
 	case harm == 0 && older != nil && possible:
 		s.note("the operator puts the directory of %s back to its copy", n)
 		n.Restore(older)
+		s.forgetOutages(n)
 	case harm == 1 && s.auto:
 		s.note("%s loses its data", n)
 		n.Restore(nil)
+		s.forgetOutages(n)
 	default:
 		s.note("a stored value of %s changes", n)
 		s.changeValue(d, n)

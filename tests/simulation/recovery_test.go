@@ -11,7 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/diagnosis/statuspage"
 )
 
@@ -136,7 +137,7 @@ func (s *sim) checkStatus(ctx context.Context) error {
 	n := s.office.anyNode()
 	_, _ = s.office.to(n).put(ctx, "k", "") // renews the token if necessary
 	page, err := s.office.host.Get(ctx, n.ClientURL+statuspage.JSONPath, s.office.currentToken())
-	var status statuspage.Cluster
+	var status report.Cluster
 	if err == nil {
 		err = json.Unmarshal(page, &status)
 	}
@@ -147,7 +148,7 @@ func (s *sim) checkStatus(ctx context.Context) error {
 }
 
 // isUnexpected excludes the findings that are about past faults, or about how the world is set up.
-func (s *sim) isUnexpected(f findings.Finding) bool {
+func (s *sim) isUnexpected(f condition.Condition) bool {
 	switch f.Kind {
 	case condition.Restarts, condition.Elections:
 		return false
@@ -158,7 +159,7 @@ func (s *sim) isUnexpected(f findings.Finding) bool {
 	case condition.Quota, condition.EarlyCompaction:
 		return s.bulk.quotaBytes == 0
 	case condition.Slow: // a new WAL segment takes several syncs in a row
-		return 4*(s.commit+s.delay) < findings.SlowAbove
+		return 4*(s.commit+s.delay) < rules.SlowAbove
 	case condition.Unlisted: // the operator does not restart the old members after adding one
 		return !slices.ContainsFunc(s.all(), func(n *node) bool { return n.joiner })
 	case condition.PrefixQuota:

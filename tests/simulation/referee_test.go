@@ -130,7 +130,7 @@ func (s *sim) forEachNode(ctx context.Context, f func(context.Context, *node)) {
 func (s *sim) probe(ctx context.Context, n *node) {
 	c, key := s.office.to(n), observedPrefix+"probe/"+n.Name
 	for sleep(ctx, probeInterval) {
-		began := time.Now()
+		began, process := time.Now(), s.servingProcess(n)
 		err := within(ctx, probeTimeout+10*s.commit, func(ctx context.Context) error {
 			_, err := c.put(ctx, key, "")
 			if err == nil {
@@ -138,6 +138,7 @@ func (s *sim) probe(ctx context.Context, n *node) {
 			}
 			return err
 		})
+		s.noteProbe(n, process, err)
 		s.locked(func() {
 			n.lastError = err
 			if err == nil {

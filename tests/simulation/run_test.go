@@ -24,6 +24,7 @@ const (
 	revokedStays  promise = "revoked means revoked"
 	membersAgree  promise = "a member serves only the cluster's data"
 	troubleEnds   promise = "trouble ends"
+	truthful      promise = "the history names only real faults, and misses no outage"
 	staysInBounds promise = "a run stays within its limits"
 )
 
@@ -44,6 +45,9 @@ type sim struct {
 	nodes        []*node // that are members, or about to become or cease to be one
 	clientHosts  []*cluster.Host
 	health       health
+	ledger       ledger
+	names        []string // of all nodes, past ones too
+	heavy        []string // the addresses and the user of the bulk load
 	volumeCopies []volumeCopy
 	servedAt     map[string]time.Time // when each client, or the lock, last had a success
 	values       int
@@ -63,6 +67,7 @@ func (s *sim) locked(f func()) {
 
 // run takes the world through its phases. It returns only if no promise was broken.
 func (s *sim) run() {
+	s.keepLedger()
 	s.office = s.newRoute(s.cluster.NewHost(), direct, s.dice("office"))
 	faulty, endFaults := context.WithCancel(context.Background())
 	s.found(faulty)
@@ -101,6 +106,7 @@ func (s *sim) run() {
 	watchers.Wait()
 	s.checkHistory(last)
 	s.checkHashes()
+	s.checkIncidents()
 	for i := 0; s.copies && i < 3; i++ {
 		s.goBackToCopies(s.dice("going back %d", i))
 	}

@@ -48,7 +48,7 @@ func TestSeeds(t *testing.T) {
 			total.Counts[name] += n
 		}
 		if o.Broken != "" {
-			t.Errorf("%s\n%s", report(seed, o), keepLog(seed, dir))
+			t.Errorf("%s\n%s", describeOutcome(seed, o), keepLog(seed, dir))
 		}
 		return true
 	})
@@ -119,7 +119,7 @@ func search(t *testing.T, program string, seeds iter.Seq[uint64], judge func(see
 // historyLinesMax is how much of the history a report shows. The log has all of it.
 const historyLinesMax = 25
 
-func report(seed uint64, o outcome) string {
+func describeOutcome(seed uint64, o outcome) string {
 	history := o.History[max(len(o.History)-historyLinesMax, 0):]
 	return fmt.Sprintf("seed %d breaks the promise that %s, %s\n\nThe world:\n%v\nThe end of its history:\n%s\n\n"+
 		"Run it again with: go test ./tests/simulation -run TestSeeds -seed %d -times 10",

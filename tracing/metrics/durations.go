@@ -29,12 +29,6 @@ type exemplar struct {
 	at    time.Time
 }
 
-// DurationsReading is a copy of a Durations. Counts only grow.
-type DurationsReading struct {
-	Sum    time.Duration
-	Counts [Buckets]uint64
-}
-
 // bucketOf returns the bucket for a duration.
 func bucketOf(took time.Duration) int {
 	return min(bits.Len64(uint64(max(took, 0))/1000), Buckets-1)
@@ -68,12 +62,12 @@ func (d *Durations) used() bool {
 }
 
 // Read copies the histogram.
-func (d *Durations) Read() DurationsReading {
-	r := DurationsReading{Sum: time.Duration(d.sum.Load())}
+func (d *Durations) Read() Timing {
+	sum, counts := time.Duration(d.sum.Load()), Histogram{}
 	for i := range Buckets {
-		r.Counts[i] = d.counts[i].Load()
+		counts[i] = d.counts[i].Load()
 	}
-	return r
+	return counts.Timing(sum.Seconds())
 }
 
 // durationBounds are the upper bounds of all buckets but the last, in seconds. They never change.
@@ -84,7 +78,8 @@ func fromMicros(micros float64) float64 { return micros * 1e-6 }
 // histogram makes the histogram of a scrape. Exemplars are on the wire in the protobuf exposition only.
 func (d *Durations) histogram() *dto.Histogram {
 	r := d.Read()
-	h := histogram(durationBounds, r.Counts[:], r.Sum.Seconds())
+	counts := r.Histogram()
+	h := histogram(durationBounds, counts[:], r.Seconds)
 	for i := range d.shown {
 		e := d.shown[i].Load()
 		if e == nil {

@@ -173,12 +173,12 @@ func (f *flow) collect(out scrape) {
 	for _, st := range p.stages {
 		r, name := st.Read(), label("stage", st.name)
 		out.addHistogram(stageService, st.service.histogram(), name)
-		if r.Write.Sum > 0 || r.Sync.Sum > 0 { // a stage without a disk has no such series
+		if r.Disk.Seconds > 0 { // a stage without a disk has no such series
 			out.addHistogram(stageWrite, st.write.histogram(), name)
 			out.addHistogram(stageSync, st.sync.histogram(), name)
 		}
-		out.addHistogram(stageBatch, histogram(sizeBounds, r.Sizes[:], float64(r.Items)), name)
-		out.add(stageBytes, float64(r.Bytes), name)
+		out.addHistogram(stageBatch, histogram(sizeBounds, st.readSizes(), r.Items), name)
+		out.add(stageBytes, r.Bytes, name)
 	}
 }
 

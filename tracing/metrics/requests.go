@@ -61,21 +61,15 @@ func (r *requests) collect(out scrape) {
 	}
 }
 
-// RequestReading is how long the unary calls of one method took.
-type RequestReading struct {
-	Method string // such as "Put"
-	Took   DurationsReading
-}
-
-// Requests returns a reading for each method that has been called, in no particular order.
-func (m *Metrics) Requests() (list []RequestReading) {
-	r := m.requests
+// Requests returns the times of the unary methods that have been called, by names such as "Put".
+func (m *Metrics) Requests() map[string]Timing {
+	r, times := m.requests, map[string]Timing{}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, x := range r.methods {
 		if x.took.used() {
-			list = append(list, RequestReading{x.name, x.took.Read()})
+			times[x.name] = x.took.Read()
 		}
 	}
-	return list
+	return times
 }

@@ -50,22 +50,20 @@ func (s *Stage) Record(b Batch) {
 // Batches returns the number of recorded batches.
 func (s *Stage) Batches() uint64 { return s.batches.Load() }
 
-// Reading is a copy of a Stage's histograms. Counters only grow.
-type Reading struct {
-	Name                  string
-	Batches, Items, Bytes uint64
-	Service, Write, Sync  DurationsReading
-	Sizes                 [Buckets]uint64
+// Read copies the counters.
+func (s *Stage) Read() StageCounts {
+	c := StageCounts{
+		Batches: s.service.Read(), Write: s.write.Read(), Sync: s.sync.Read(),
+		Items: float64(s.items.Load()), Bytes: float64(s.bytes.Load()),
+	}
+	c.Disk = Timing{Count: c.Sync.Count, Seconds: c.Write.Seconds + c.Sync.Seconds}
+	return c
 }
 
-// Read copies the histograms.
-func (s *Stage) Read() Reading {
-	r := Reading{
-		Name: s.name, Batches: s.batches.Load(), Items: s.items.Load(), Bytes: s.bytes.Load(),
-		Service: s.service.Read(), Write: s.write.Read(), Sync: s.sync.Read(),
+func (s *Stage) readSizes() []uint64 {
+	sizes := make([]uint64, Buckets)
+	for i := range sizes {
+		sizes[i] = s.sizes[i].Load()
 	}
-	for i := range Buckets {
-		r.Sizes[i] = s.sizes[i].Load()
-	}
-	return r
+	return sizes
 }

@@ -10,7 +10,7 @@ import (
 	"sluice/bench/report/term"
 	"sluice/internal/text"
 	"sluice/server/cli/tune"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 )
 
 // connectTuner creates the client for advice and settings.
@@ -30,14 +30,14 @@ func (t *target) connectTuner() (err error) {
 
 // beginAdvice reads the meters. The returned function gives the advice for the time since then. Advice is optional:
 // if there is none, the reason is kept in t.unadvised.
-func (t *target) beginAdvice(ctx context.Context) (end func() *advice.Advice) {
+func (t *target) beginAdvice(ctx context.Context) (end func() *report.Advice) {
 	call, cancel := context.WithTimeout(ctx, t.remote.CommandTimeout)
 	defer cancel()
 	mark, err := t.tuner.Mark(call)
-	return func() *advice.Advice {
+	return func() *report.Advice {
 		call, cancel := context.WithTimeout(ctx, t.remote.CommandTimeout)
 		defer cancel()
-		var a advice.Advice
+		var a report.Advice
 		if err == nil {
 			a, err = t.tuner.AdviseSince(call, mark)
 		}
@@ -56,7 +56,7 @@ func (t *target) beginAdvice(ctx context.Context) (end func() *advice.Advice) {
 }
 
 // tunes reports whether the advice's command is sluice tune, and not etcdctl.
-func tunes(a advice.Advice) bool { return strings.HasPrefix(a.Command, "sluice ") }
+func tunes(a report.Advice) bool { return strings.HasPrefix(a.Command, "sluice ") }
 
 // tuneCommand splits a command line of sluice tune, and names the program so that the shell finds it.
 func (o *options) tuneCommand(line string) []string {
@@ -64,10 +64,10 @@ func (o *options) tuneCommand(line string) []string {
 }
 
 // adviceOf returns the advice for the first workload, and for others if it names another setting.
-func adviceOf(runs []Run) (all []advice.Advice) {
+func adviceOf(runs []Run) (all []report.Advice) {
 	for _, r := range runs {
 		if r.Advice == nil || len(all) > 0 && (r.Advice.Setting == "" ||
-			slices.ContainsFunc(all, func(a advice.Advice) bool { return a.Setting == r.Advice.Setting })) {
+			slices.ContainsFunc(all, func(a report.Advice) bool { return a.Setting == r.Advice.Setting })) {
 			continue
 		}
 		a := *r.Advice

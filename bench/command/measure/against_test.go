@@ -11,7 +11,7 @@ import (
 	"sluice/bench/command/flags"
 	"sluice/bench/load/builtin"
 	"sluice/bench/report/term"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 )
 
 func TestComparingDifferentLoadsWarns(t *testing.T) {
@@ -47,7 +47,7 @@ func TestFlagsThatShapeALoadAreInItsDescription(t *testing.T) {
 func TestComparisonNamesBothServersAndComesFirstInTheReport(t *testing.T) {
 	before := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 1, Server: "etcd 3.7.4"}}
 	now := &StageResults{Load: "put", Run: Run{Workload: "put", Rate: 2, Server: "sluice-1.2.3"}}
-	now.Run.Advice = &advice.Advice{Summary: "Raise it."}
+	now.Run.Advice = &report.Advice{Summary: "Raise it."}
 	subject := &target{options: &options{workloads: builtin.Workloads()[:1]}}
 	if screen := now.screen(subject, before); !strings.Contains(screen, "etcd 3.7.4 (before) to sluice-1.2.3 (now)") {
 		t.Errorf("the screen does not name the servers:\n%s", screen)

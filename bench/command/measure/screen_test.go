@@ -7,12 +7,12 @@ import (
 
 	"sluice/internal/gates"
 	"sluice/internal/steps"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 )
 
 // crowdedRun has five members, time in every step, waits at every gate, and ten lines of advice.
 func crowdedRun(workload string) Run {
-	r := Run{Workload: workload, Rate: 1000, Allocs: 1, Advice: &advice.Advice{Summary: "Raise it.", Setting: workload}}
+	r := Run{Workload: workload, Rate: 1000, Allocs: 1, Advice: &report.Advice{Summary: "Raise it.", Setting: workload}}
 	for i := 0; i < 10 && strings.Count(r.Advice.Text(), "\n") < 10; i++ {
 		r.Advice.Evidence = append(r.Advice.Evidence, "A reason.")
 	}

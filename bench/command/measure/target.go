@@ -13,7 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/bench/report/term"
 	"sluice/server/cli/tune"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 )
 
 // exitGrace is how long after a failed request a member's exit is still reported as its cause.
@@ -45,7 +45,7 @@ type Run struct {
 
 	Replay *Replayed      `json:",omitempty"`
 	Writes *Speed         `json:",omitempty"` // in the watch workload, where the figures above are of the events
-	Advice *advice.Advice `json:",omitempty"`
+	Advice *report.Advice `json:",omitempty"`
 	Fleet  *fleet.Result  `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
 }
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 )
 
 func TestMistakesAreExplained(t *testing.T) {
@@ -38,18 +38,18 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestBaseFailsOnlyIfNoMemberCanUploadIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		members     []statuspage.Archive
+		members     []report.Archive
 		done, fails bool
 	}{
-		"pruning fails":       {members: []statuspage.Archive{{Uploading: true, Problem: "cannot prune"}}},
-		"a follower refuses":  {members: []statuspage.Archive{{BaseError: "no recipient"}, {}}},
-		"all refuse":          {members: []statuspage.Archive{{BaseError: "no recipient"}}, fails: true},
-		"the uploader fails":  {members: []statuspage.Archive{{}, {Uploading: true, BaseError: "denied"}}, fails: true},
-		"another one has won": {members: []statuspage.Archive{{BaseError: "denied"}, {BaseIndex: 9}}, done: true},
+		"pruning fails":       {members: []report.Archive{{Uploading: true, Problem: "cannot prune"}}},
+		"a follower refuses":  {members: []report.Archive{{BaseError: "no recipient"}, {}}},
+		"all refuse":          {members: []report.Archive{{BaseError: "no recipient"}}, fails: true},
+		"the uploader fails":  {members: []report.Archive{{}, {Uploading: true, BaseError: "denied"}}, fails: true},
+		"another one has won": {members: []report.Archive{{BaseError: "denied"}, {BaseIndex: 9}}, done: true},
 	} {
-		var members []statuspage.Member
+		var members []report.Member
 		for _, a := range c.members {
-			members = append(members, statuspage.Member{Health: &statuspage.MemberHealth{Archive: &a}})
+			members = append(members, report.Member{Health: &report.MemberHealth{Archive: &a}})
 		}
 		if done, err := baseOutcome(members, 9); done != c.done || (err != nil) != c.fails {
 			t.Errorf("%s: done %t, error %v", name, done, err)

@@ -13,7 +13,7 @@ import (
 	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/adminclient"
 )
 
@@ -84,7 +84,7 @@ func baseDone(ctx context.Context, client *adminclient.Client, timeout time.Dura
 	return baseOutcome(report.Cluster.Members, index)
 }
 
-func baseOutcome(members []statuspage.Member, index uint64) (done bool, failure error) {
+func baseOutcome(members []report.Member, index uint64) (done bool, failure error) {
 	var uploaderFails, uploaderWorks, anyWorks bool
 	for _, m := range members {
 		if m.Health == nil || m.Health.Archive == nil {

@@ -20,8 +20,7 @@ import (
 	"sluice/internal/keyscan"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/redact"
 )
 
@@ -35,7 +34,7 @@ const (
 var errCompacting = errors.New("the members keep compacting, or have not compacted at the same revision")
 
 // addComparison compares the members' data, and adds the result to c as a notice or as findings.
-func (s *source) addComparison(ctx context.Context, c *statuspage.Cluster) {
+func (s *source) addComparison(ctx context.Context, c *report.Cluster) {
 	self := memberOf(c, c.Self)
 	if self == nil { // no member has responded, which is already a finding
 		return
@@ -58,7 +57,7 @@ func (s *source) addComparison(ctx context.Context, c *statuspage.Cluster) {
 	if err != nil {
 		found = []condition.Condition{notCompared("The members were", err)}
 	}
-	for _, f := range findings.From(found) {
+	for _, f := range found {
 		if f.Level == condition.Info {
 			c.Notices = append(c.Notices, f)
 		} else {

@@ -16,8 +16,8 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )
@@ -59,7 +59,7 @@ func (s *source) askEtcd(ctx context.Context, endpoints []string) (r response) {
 	}
 	all.readQuotas(ctx)
 	c := all.describe()
-	return response{endpoint: endpoints[0], report: &admin.Cluster{Report: statuspage.Report{Cluster: c}}, cluster: c.ID, self: c.Self}
+	return response{endpoint: endpoints[0], report: &admin.Cluster{Report: report.Report{Cluster: c}}, cluster: c.ID, self: c.Self}
 }
 
 // etcdWaitMax bounds each step of addEtcdMembers, because a firewall may hide the members' client URLs.
@@ -67,11 +67,11 @@ const etcdWaitMax = time.Second
 
 // addEtcdMembers completes a Sluice member's view with the state and database of the members that run etcd. One that
 // does not respond stays unknown: its peers say whether it is down.
-func (s *source) addEtcdMembers(ctx context.Context, c *statuspage.Cluster, responses []response) {
+func (s *source) addEtcdMembers(ctx context.Context, c *report.Cluster, responses []response) {
 	all := &survey{timeout: min(s.timeout, etcdWaitMax), token: s.target.Token}
 	for _, m := range c.Members {
 		id, err := strconv.ParseUint(m.ID, 16, 64)
-		if err == nil && m.Reach == statuspage.Foreign && m.Health != nil && m.Health.State == "unknown" {
+		if err == nil && m.Reach == report.Foreign && m.Health != nil && m.Health.State == "unknown" {
 			member := &pb.Member{ID: id, ClientURLs: strings.Fields(m.ClientURL)}
 			all.members = append(all.members, &surveyed{Member: member, err: errTooLate})
 		}
@@ -142,8 +142,8 @@ func (s *survey) readQuotas(ctx context.Context) {
 }
 
 // describe assesses the cluster. At least one member must have responded.
-func (s *survey) describe() *statuspage.Cluster {
-	c := &statuspage.Cluster{At: time.Now(), ID: text.Hex(s.header.GetClusterId()), Health: new(statuspage.Health)}
+func (s *survey) describe() *report.Cluster {
+	c := &report.Cluster{At: time.Now(), ID: text.Hex(s.header.GetClusterId()), Health: new(report.Health)}
 	var own []condition.Condition
 	for _, m := range s.members {
 		shown, found := m.describe()
@@ -163,24 +163,23 @@ func (s *survey) describe() *statuspage.Cluster {
 		}
 	}
 	c.Health.FailuresTolerated = c.Health.Live - (c.Health.Voters/2 + 1)
-	assessed, _ := c.Assess()
-	for _, f := range assessed {
+	for _, f := range rules.Findings(c) {
 		f.Commands = slices.DeleteFunc(f.Commands, func(command string) bool { return strings.HasPrefix(command, "sluice ") })
 		own = append(own, condition.Condition(f))
 	}
 	condition.Sort(own)
-	c.Findings = findings.From(own)
-	c.Notices = []findings.Finding{{Level: condition.Info, Kind: condition.Notice, Text: etcdLimits}}
+	c.Findings = own
+	c.Notices = []condition.Condition{{Level: condition.Info, Kind: condition.Notice, Text: etcdLimits}}
 	if len(own) == 0 {
 		c.Summary = "Every member responds and knows a leader, and no alarm is raised."
 	}
 	return c
 }
 
-func (m *surveyed) describe() (statuspage.Member, []condition.Condition) {
-	shown := statuspage.Member{
-		ID: text.Hex(m.ID), Name: m.Name, Learner: m.IsLearner, Reach: statuspage.Foreign,
-		Health: &statuspage.MemberHealth{Role: "voter", State: "unreachable"},
+func (m *surveyed) describe() (report.Member, []condition.Condition) {
+	shown := report.Member{
+		ID: text.Hex(m.ID), Name: m.Name, Learner: m.IsLearner, Reach: report.Foreign,
+		Health: &report.MemberHealth{Role: "voter", State: "unreachable"},
 	}
 	if m.IsLearner {
 		shown.Health.Role = "learner"
@@ -194,10 +193,10 @@ func (m *surveyed) describe() (statuspage.Member, []condition.Condition) {
 		return shown, []condition.Condition{f}
 	}
 	s := m.status
-	shown.Reach, shown.Health.State, shown.Version, shown.ClientURL = statuspage.Live, "healthy", s.Version, m.url
-	shown.Figures = &statuspage.Figures{
-		At: time.Now(), Version: s.Version, Raft: statuspage.Raft{Applied: s.RaftAppliedIndex},
-		Store: statuspage.Store{Revision: s.Header.Revision, Size: s.DbSize, InUse: s.DbSizeInUse, Quota: max(s.DbSizeQuota, 0)},
+	shown.Reach, shown.Health.State, shown.Version, shown.ClientURL = report.Live, "healthy", s.Version, m.url
+	shown.Figures = &report.Figures{
+		At: time.Now(), Version: s.Version, Raft: report.Raft{Applied: s.RaftAppliedIndex},
+		Store: report.Store{Revision: s.Header.Revision, Size: s.DbSize, InUse: s.DbSizeInUse, Quota: max(s.DbSizeQuota, 0)},
 	}
 	if s.DbSizeQuota == 0 {
 		shown.Figures.Store.Quota = -1
@@ -206,7 +205,7 @@ func (m *surveyed) describe() (statuspage.Member, []condition.Condition) {
 		var alarm pb.AlarmMember
 		if prototext.Unmarshal([]byte(line), &alarm) == nil {
 			shown.Figures.AlarmMembers = append(shown.Figures.AlarmMembers,
-				findings.Alarm{Type: alarm.Alarm.String(), Member: text.Hex(alarm.MemberID)})
+				report.Alarm{Type: alarm.Alarm.String(), Member: text.Hex(alarm.MemberID)})
 		}
 	}
 	if s.Leader != 0 {

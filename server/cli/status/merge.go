@@ -7,14 +7,13 @@ import (
 	"time"
 
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )
 
 // merge returns the view of the first endpoint that has one, with findings about the others.
-func merge(responses []response) *statuspage.Cluster {
+func merge(responses []response) *report.Cluster {
 	i := slices.IndexFunc(responses, func(r response) bool { return r.err == nil })
 	if i < 0 {
 		var failures []string
@@ -27,14 +26,11 @@ func merge(responses []response) *statuspage.Cluster {
 		}
 		list = append(list, condition.If(len(failures) > 0, condition.Unreachable.Bad(
 			"No member has reported the cluster's status: %s", strings.Join(failures, "; ")))...)
-		return &statuspage.Cluster{At: time.Now(), Members: []statuspage.Member{}, Findings: findings.From(list)}
+		return &report.Cluster{At: time.Now(), Members: []report.Member{}, Findings: list}
 	}
 	first := responses[i]
 	c := first.report.Cluster
-	var list []condition.Condition
-	for _, f := range c.Findings {
-		list = append(list, condition.Condition(f))
-	}
+	list := slices.Clone(c.Findings)
 	for _, r := range slices.Delete(responses, i, i+1) {
 		found := r.judge(first)
 		list = append(list, found...)
@@ -43,7 +39,7 @@ func merge(responses []response) *statuspage.Cluster {
 		}
 	}
 	condition.Sort(list)
-	c.Findings = findings.From(list)
+	c.Findings = list
 	if len(list) > 0 {
 		c.Summary = ""
 	}
@@ -69,7 +65,7 @@ func (r response) judge(first response) []condition.Condition {
 	case r.proxy && r.cluster == "":
 		return nil
 	case r.err != nil && r.cluster == "":
-		listed := slices.ContainsFunc(first.report.Cluster.Members, func(m statuspage.Member) bool {
+		listed := slices.ContainsFunc(first.report.Cluster.Members, func(m report.Member) bool {
 			return strings.HasSuffix(m.ClientURL, "://"+r.host)
 		})
 		return condition.If(!listed || !errors.Is(r.err, adminclient.ErrUnsupported), // else etcd without its gateway
@@ -106,44 +102,36 @@ func (r response) separateFrom(other response) bool {
 
 // addOwn replaces what the shown cluster has heard from r's member with that member's own list. It is there even if
 // the peers cannot reach the member, and it may name keys.
-func (r response) addOwn(list []condition.Condition, shown *statuspage.Cluster) []condition.Condition {
-	same := func(f findings.Finding) func(condition.Condition) bool {
-		return func(c condition.Condition) bool {
-			return c.Kind == f.Kind && strings.TrimSuffix(c.Text, " "+findings.DiskRisk) == f.Text
-		}
-	}
-	own := conditionsOf(r.report.Cluster, r.self)
-	if own == nil { // an older member
+func (r response) addOwn(list []condition.Condition, shown *report.Cluster) []condition.Condition {
+	own, heard := conditionsOf(r.report.Cluster, r.self), conditionsOf(shown, r.self)
+	if own == nil { // it runs etcd
 		return list
 	}
-	for _, f := range conditionsOf(shown, r.self) {
-		if f.Member == r.self {
-			list = slices.DeleteFunc(list, same(f))
+	// A member's condition becomes a finding with the same beginning.
+	from := func(reported []condition.Condition) func(condition.Condition) bool {
+		return func(f condition.Condition) bool {
+			return slices.ContainsFunc(reported, func(c condition.Condition) bool {
+				return c.Kind == f.Kind && c.Member == f.Member && strings.HasPrefix(f.Text, c.Text)
+			})
 		}
 	}
-	for _, f := range own {
-		if slices.ContainsFunc(list, same(f)) {
-			continue
+	list = slices.DeleteFunc(list, func(f condition.Condition) bool { return f.Member == r.self && from(heard)(f) })
+	for _, f := range r.report.Cluster.Findings {
+		if from(own)(f) && !slices.ContainsFunc(list, f.Repeats) {
+			list = append(list, f)
 		}
-		if slices.ContainsFunc(shown.Findings, func(s findings.Finding) bool { // only the cluster's view shows the risk
-			return s.Member == f.Member && s.Kind == f.Kind && s.Runbook == f.Runbook &&
-				strings.HasSuffix(s.Text, findings.DiskRisk)
-		}) {
-			f.Text += " " + findings.DiskRisk
-		}
-		list = append(list, condition.Condition(f))
 	}
 	return list
 }
 
-func memberOf(c *statuspage.Cluster, id string) *statuspage.Member {
-	if i := slices.IndexFunc(c.Members, func(m statuspage.Member) bool { return m.ID == id }); i >= 0 {
+func memberOf(c *report.Cluster, id string) *report.Member {
+	if i := slices.IndexFunc(c.Members, func(m report.Member) bool { return m.ID == id }); i >= 0 {
 		return &c.Members[i]
 	}
 	return nil
 }
 
-func conditionsOf(c *statuspage.Cluster, id string) []findings.Finding {
+func conditionsOf(c *report.Cluster, id string) []condition.Condition {
 	if m := memberOf(c, id); m != nil && m.Figures != nil {
 		return m.Figures.Conditions
 	}

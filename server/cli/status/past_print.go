@@ -12,8 +12,9 @@ import (
 	"sluice/internal/event"
 	"sluice/internal/text"
 	"sluice/server/cli/top"
-	"sluice/server/diagnosis/findings"
 	"sluice/server/diagnosis/incidents"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/tracing"
 )
 
@@ -88,7 +89,7 @@ func callsText(slow, failed, rejected, p99 float64) string {
 	return out + "."
 }
 
-func whoText(t incidents.Trouble) string {
+func whoText(t report.Trouble) string {
 	switch {
 	case t.Client == "":
 		return ""
@@ -96,6 +97,12 @@ func whoText(t incidents.Trouble) string {
 		return "Caused by " + t.Client + ", on the prefix " + t.Prefix + "."
 	case t.Blamed:
 		return "Caused by " + t.Client + "."
+	case t.Role != "":
+		who := map[report.Role]string{report.Writer: "Most bytes written by ", report.Affected: "Affected client: "}[t.Role]
+		if t.Prefix != "" {
+			return who + t.Client + ", on the prefix " + t.Prefix + "."
+		}
+		return who + t.Client + "."
 	case t.Prefix != "":
 		return "Heaviest client: " + t.Client + ". Heaviest prefix: " + t.Prefix
 	}
@@ -105,15 +112,16 @@ func whoText(t incidents.Trouble) string {
 func minuteText(m *incidents.Minute) string {
 	heading := paragraph("", "", fmt.Sprintf("The minute of %s, as %s saw it",
 		m.At.Local().Format(minuteLayout+" MST"), m.SeenBy))
-	sections := []string{heading, pastMembersTable(m), pastStagesTable(m), top.Rates(m.Top), slowestText(m.Slowest)}
+	sections := []string{heading, pastMembersTable(m), pastStagesTable(m), top.Rates(m.Top), slowestText(m.Slowest),
+		eventsText(&incidents.Timeline{Events: m.Events})}
 	for _, f := range m.Findings {
 		sections = append(sections, findingText(f))
 	}
-	verdict := "OK: "
-	if m.Trouble != nil {
-		verdict = label(m.Trouble.Level)
+	verdict, counts := "OK: ", callsText(m.Slow, m.Failed, m.Reject, m.P99)
+	if t := m.Trouble; t != nil {
+		verdict, counts = label(t.Level), t.Text+" "+counts+" "+whoText(*t)
 	}
-	sections = append(sections, paragraph(verdict, "  ", callsText(m.Slow, m.Failed, m.Reject, m.P99))+
+	sections = append(sections, paragraph(verdict, "  ", counts)+
 		"As of "+m.JudgedAt.Local().Format(time.TimeOnly)+":\n"+m.Advice.Text())
 	return strings.Join(slices.DeleteFunc(sections, func(s string) bool { return s == "" }), "\n")
 }
@@ -140,7 +148,7 @@ func pastStagesTable(m *incidents.Minute) string {
 		for _, s := range member.Stages {
 			if s.Busy >= shareMin || s.Queue >= 10*shareMin {
 				rows = append(rows, []string{
-					member.Name, s.Name, findings.Percent(s.Busy), micros(s.Service), micros(s.Wait), top.Number(s.Queue),
+					member.Name, s.Name, rules.Percent(s.Busy), micros(s.Service), micros(s.Wait), top.Number(s.Queue),
 				})
 			}
 		}

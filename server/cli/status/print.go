@@ -13,16 +13,16 @@ import (
 	"sluice/internal/clientapi"
 	"sluice/internal/condition"
 	"sluice/internal/text"
-	"sluice/server/diagnosis/advice"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/counters"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 )
 
 // clusterText prints the findings last, so that they stay on the screen.
-func clusterText(c *statuspage.Cluster) string {
+func clusterText(c *report.Cluster) string {
 	var sections []string
 	if len(c.Members) > 0 {
-		members := slices.SortedFunc(slices.Values(c.Members), func(a, b statuspage.Member) int {
+		members := slices.SortedFunc(slices.Values(c.Members), func(a, b report.Member) int {
 			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 		})
 		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
@@ -35,9 +35,9 @@ func clusterText(c *statuspage.Cluster) string {
 	return strings.Join(append(sections, findingsText(c)), "\n")
 }
 
-func heading(c *statuspage.Cluster) string {
+func heading(c *report.Cluster) string {
 	seenBy := c.Self
-	if i := slices.IndexFunc(c.Members, func(m statuspage.Member) bool { return m.ID == c.Self }); i >= 0 {
+	if i := slices.IndexFunc(c.Members, func(m report.Member) bool { return m.ID == c.Self }); i >= 0 {
 		seenBy = name(c.Members[i])
 	}
 	text := paragraph("", "", fmt.Sprintf("Cluster %s, term %d, as %s sees it at %s",
@@ -52,16 +52,16 @@ func heading(c *statuspage.Cluster) string {
 	return text
 }
 
-func memberTable(c *statuspage.Cluster, members []statuspage.Member) string {
+func memberTable(c *report.Cluster, members []report.Member) string {
 	rows := [][]string{{"MEMBER", "ID", "ROLE", "STATE", "VERSION", "APPLIED", "UPTIME"}}
 	for _, m := range members {
 		version, applied, uptime := m.Version, "", ""
 		if f := m.Figures; f != nil {
-			version = cmp.Or(version, statuspage.VersionPrefix+f.Version)
-			if m.Reach == statuspage.Live {
+			version = cmp.Or(version, report.VersionPrefix+f.Version)
+			if m.Reach == report.Live {
 				applied = strconv.FormatUint(f.Raft.Applied, 10)
 			}
-			if m.Reach == statuspage.Live && f.Up > 0 { // etcd does not say
+			if m.Reach == report.Live && f.Up > 0 { // etcd does not say
 				uptime = calls.Duration(max(math.Floor(f.Up), 1))
 			}
 		}
@@ -70,7 +70,7 @@ func memberTable(c *statuspage.Cluster, members []statuspage.Member) string {
 	return text.Table(rows)
 }
 
-func role(c *statuspage.Cluster, m statuspage.Member) string {
+func role(c *report.Cluster, m report.Member) string {
 	switch {
 	case m.ID == c.Leader:
 		return "leader"
@@ -80,11 +80,11 @@ func role(c *statuspage.Cluster, m statuspage.Member) string {
 	return ""
 }
 
-func state(m statuspage.Member) string {
+func state(m report.Member) string {
 	switch h := m.Health; {
 	case h == nil:
 		return string(m.Reach)
-	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == statuspage.Late || m.Reach == statuspage.Silent):
+	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == report.Late || m.Reach == report.Silent):
 		return "not responding"
 	case (h.State == "healthy" || h.State == "behind") &&
 		m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Refusing != "":
@@ -96,20 +96,20 @@ func state(m statuspage.Member) string {
 	}
 }
 
-func databaseTable(members []statuspage.Member) string {
+func databaseTable(members []report.Member) string {
 	rows := [][]string{{"MEMBER", "DATABASE", "IN USE", "QUOTA", "OF QUOTA", "FULL IN", "COMPACTION"}}
 	for _, m := range members {
-		if m.Figures == nil || m.Reach != statuspage.Live {
+		if m.Figures == nil || m.Reach != report.Live {
 			continue
 		}
-		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &findings.Capacity{})
+		store, quota, share, capacity := m.Figures.Store, "none", "", cmp.Or(m.Figures.Capacity, &counters.Capacity{})
 		if store.Quota > 0 {
-			quota, share = findings.Bytes(store.Quota), findings.Percent(float64(store.Size)/float64(store.Quota))
+			quota, share = rules.Bytes(store.Quota), rules.Percent(float64(store.Size)/float64(store.Quota))
 		} else if store.Quota < 0 {
 			quota = "unknown"
 		}
 		rows = append(rows, []string{
-			name(m), findings.Bytes(store.Size), findings.Bytes(store.InUse), quota, share,
+			name(m), rules.Bytes(store.Size), rules.Bytes(store.InUse), quota, share,
 			capacity.TimeLeft(), string(capacity.Compaction),
 		})
 	}
@@ -117,14 +117,14 @@ func databaseTable(members []statuspage.Member) string {
 }
 
 // latencyTable shows the slowest kind of write and the WAL's syncs over the last ten seconds. It is empty without any.
-func latencyTable(members []statuspage.Member) string {
+func latencyTable(members []report.Member) string {
 	rows, measured := [][]string{{"MEMBER", "WRITE P99", "SYNC MEAN", "SYNC P99"}}, false
 	for _, m := range members {
-		if m.Figures == nil || m.Reach != statuspage.Live {
+		if m.Figures == nil || m.Reach != report.Live {
 			continue
 		}
 		var write float64
-		var sync statuspage.Spread
+		var sync report.Spread
 		mean := ""
 		for _, r := range m.Figures.Requests {
 			if clientapi.IsWrite(r.Method) {
@@ -158,19 +158,19 @@ func estimate(micros float64) string {
 }
 
 // quotaTable lists the prefix quotas of the responding member. It is empty without any.
-func quotaTable(c *statuspage.Cluster) string {
-	i := slices.IndexFunc(c.Members, func(m statuspage.Member) bool { return m.ID == c.Self && m.Figures != nil })
+func quotaTable(c *report.Cluster) string {
+	i := slices.IndexFunc(c.Members, func(m report.Member) bool { return m.ID == c.Self && m.Figures != nil })
 	if i < 0 || c.Members[i].Figures.Features == nil || len(c.Members[i].Figures.Features.Quotas) == 0 {
 		return ""
 	}
 	rows := [][]string{{"RULE", "PREFIX", "KEYS", "SIZE", "WHEN FULL"}}
 	for _, q := range c.Members[i].Figures.Features.Quotas {
-		keys, size, effect := strconv.FormatInt(q.Keys, 10), findings.Bytes(q.Bytes), "rejects"
+		keys, size, effect := strconv.FormatInt(q.Keys, 10), rules.Bytes(q.Bytes), "rejects"
 		if q.KeysMax > 0 {
 			keys += " of " + strconv.FormatInt(q.KeysMax, 10)
 		}
 		if q.BytesMax > 0 {
-			size += " of " + findings.Bytes(q.BytesMax)
+			size += " of " + rules.Bytes(q.BytesMax)
 		}
 		if q.WarnOnly {
 			effect = "warns"
@@ -182,7 +182,7 @@ func quotaTable(c *statuspage.Cluster) string {
 
 // tracesText says what share of its traces each member has exported, unless a finding does. Their numbers can differ,
 // because the member reads its counters for each.
-func tracesText(members []statuspage.Member, found []findings.Finding) (out string) {
+func tracesText(members []report.Member, found []condition.Condition) (out string) {
 	for _, m := range members {
 		if m.Figures == nil || m.Figures.Features == nil {
 			continue
@@ -190,7 +190,7 @@ func tracesText(members []statuspage.Member, found []findings.Finding) (out stri
 		// Without one of these faults, a finding about telemetry is about the lost traces.
 		features := m.Figures.Features
 		reported := !features.ExportFailing && !features.LogDropping && slices.ContainsFunc(found,
-			func(f findings.Finding) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
+			func(f condition.Condition) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
 		if !reported && features.Traces != "" {
 			out += paragraph("", "  ", name(m)+" "+features.Traces)
 		}
@@ -198,7 +198,7 @@ func tracesText(members []statuspage.Member, found []findings.Finding) (out stri
 	return out
 }
 
-func findingText(f findings.Finding) string {
+func findingText(f condition.Condition) string {
 	out := paragraph(label(f.Level), "  ", f.Text)
 	if f.Runbook != "" {
 		out += paragraph("  See ", "  ", f.Runbook)
@@ -209,7 +209,7 @@ func findingText(f findings.Finding) string {
 	return out
 }
 
-func findingsText(c *statuspage.Cluster) string {
+func findingsText(c *report.Cluster) string {
 	var blocks []string
 	for _, f := range slices.Concat(c.Notices, c.Findings) {
 		blocks = append(blocks, findingText(f))
@@ -221,13 +221,13 @@ func findingsText(c *statuspage.Cluster) string {
 		blocks = append(blocks, paragraph("", "  ", c.Calls.Text))
 	}
 	out := strings.Join(blocks, "\n")
-	if c.Advice != nil && !advice.AllClear(*c.Advice) && c.Advice.Headline != "" {
+	if c.Advice != nil && !c.Advice.AllClear() && c.Advice.Headline != "" {
 		out += paragraph("Advice: ", "  ", c.Advice.Headline)
 	}
 	return out
 }
 
-func name(m statuspage.Member) string { return cmp.Or(m.Name, m.ID) }
+func name(m report.Member) string { return cmp.Or(m.Name, m.ID) }
 
 func paragraph(first, indent, words string) string {
 	return text.Wrap(first, indent, text.Printable(words))

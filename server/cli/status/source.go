@@ -13,8 +13,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )
@@ -59,10 +58,10 @@ func (s *source) close() {
 
 // fetch returns the cluster as the first working endpoint sees it, with findings about the other endpoints. If none
 // works, that is the only finding.
-func (s *source) fetch(ctx context.Context) *statuspage.Cluster {
+func (s *source) fetch(ctx context.Context) *report.Cluster {
 	responses := s.view(ctx)
 	c := merge(slices.Clone(responses))
-	if slices.ContainsFunc(c.Findings, func(f findings.Finding) bool { return f.Kind == condition.OtherCluster }) {
+	if slices.ContainsFunc(c.Findings, func(f condition.Condition) bool { return f.Kind == condition.OtherCluster }) {
 		responses = s.view(ctx) // a restart or a new member between two responses looks like a copy
 		c = merge(slices.Clone(responses))
 	}
@@ -98,9 +97,9 @@ const grace, waitMin = 500 * time.Millisecond, 3500 * time.Millisecond
 
 var errTooLate = errors.New("it has not responded, although another endpoint has")
 
-func missesAMember(c *statuspage.Cluster) bool {
+func missesAMember(c *report.Cluster) bool {
 	return c.Leader != "" &&
-		slices.ContainsFunc(c.Findings, func(f findings.Finding) bool { return f.Kind == condition.Unreachable })
+		slices.ContainsFunc(c.Findings, func(f condition.Condition) bool { return f.Kind == condition.Unreachable })
 }
 
 func (s *source) askAll(ctx context.Context) []response {

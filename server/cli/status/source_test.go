@@ -7,30 +7,30 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"sluice/internal/condition"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
 // view is what a member of the cluster c1 says. instances lists the processes of its members 1 and 2.
 func view(self string, instances ...string) admin.Cluster {
-	r := statuspage.Report{
-		Cluster: &statuspage.Cluster{ID: "c1", Self: self, Leader: "1"}, Tuning: map[string]*statuspage.Tuning{},
+	r := report.Report{
+		Cluster: &report.Cluster{ID: "c1", Self: self, Leader: "1"}, Tuning: map[string]*report.Tuning{},
 	}
 	for i, instance := range instances {
 		id := string(rune('1' + i))
-		r.Tuning[id] = &statuspage.Tuning{Instance: instance}
-		r.Cluster.Members = append(r.Cluster.Members, statuspage.Member{
-			ID: id, Reach: statuspage.Live, Figures: &statuspage.Figures{Conditions: []findings.Finding{}},
+		r.Tuning[id] = &report.Tuning{Instance: instance}
+		r.Cluster.Members = append(r.Cluster.Members, report.Member{
+			ID: id, Reach: report.Live, Figures: &report.Figures{Conditions: []condition.Condition{}},
 		})
 	}
 	return admin.Cluster{Report: r}
 }
 
 func TestEveryEndpointIsJudged(t *testing.T) {
-	fixed := func(c admin.Cluster, change func(*statuspage.Cluster)) string {
+	fixed := func(c admin.Cluster, change func(*report.Cluster)) string {
 		if change != nil {
 			change(c.Cluster)
 		}
@@ -58,10 +58,10 @@ func TestEveryEndpointIsJudged(t *testing.T) {
 		"a peer that restarts":  {restarted, "OK: "},
 		"an etcd peer":          {etcd("193"), "OK: "},
 		"another etcd":          {etcd("194"), "belongs to the cluster c2"},
-		"another cluster":       {fixed(view("2", "a", "b"), func(c *statuspage.Cluster) { c.ID = "c2" }), "cluster c2"},
+		"another cluster":       {fixed(view("2", "a", "b"), func(c *report.Cluster) { c.ID = "c2" }), "cluster c2"},
 		"a copy":                {fixed(view("2", "x", "y"), nil), "restored copy"},
 		"a copy of one member":  {fixed(view("3", "a", "b"), nil), "restored copy"},
-		"a peer with no leader": {fixed(view("2", "a", "b"), func(c *statuspage.Cluster) { c.Leader = "" }), "no leader"},
+		"a peer with no leader": {fixed(view("2", "a", "b"), func(c *report.Cluster) { c.Leader = "" }), "no leader"},
 		"a web server":          {serve(t, http.NotFound), "fails: "},
 	} {
 		code, out := run(t.Context(), "--endpoint", first+","+test.endpoint)
@@ -76,7 +76,7 @@ func TestEveryEndpointIsJudged(t *testing.T) {
 func TestAMembersOwnEndpointAddsItsKeyNames(t *testing.T) {
 	told := func(self, text string) string {
 		c := view(self, "a", "b")
-		c.Cluster.Members[1].Figures.Conditions = []findings.Finding{
+		c.Cluster.Members[1].Figures.Conditions = []condition.Condition{
 			{Level: "bad", Kind: "new", Member: "2", Text: text},
 		}
 		return reporter(t, func() admin.Cluster { return c })
@@ -92,7 +92,7 @@ func TestAHungEndpointDoesNotDelayTheReportOfAFault(t *testing.T) {
 	t.Parallel()
 	hung := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	c := view("1", "a", "b")
-	c.Cluster.Members[1] = statuspage.Member{ID: "2", Name: "m2", Reach: statuspage.Silent}
+	c.Cluster.Members[1] = report.Member{ID: "2", Name: "m2", Reach: report.Silent}
 	code, out := run(wait.Context(t), "--timeout=1h", "--endpoint", hung+","+reporter(t, func() admin.Cluster { return c }))
 	out = strings.ReplaceAll(out, "\n  ", " ")
 	if code != 1 || !strings.Contains(out, errTooLate.Error()) {

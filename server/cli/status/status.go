@@ -13,8 +13,8 @@ import (
 
 	"sluice/internal/help"
 	"sluice/internal/text"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 	"sluice/server/internal/terminal"
@@ -125,15 +125,6 @@ func (o *options) connect(prompt io.Writer) (*source, error) {
 	return newSource(target, o.Timeout)
 }
 
-func liveFeatures(c *statuspage.Cluster) (features []findings.Features) {
-	for _, m := range c.Members {
-		if m.Reach == statuspage.Live && m.Figures != nil && m.Figures.Features != nil {
-			features = append(features, *m.Figures.Features)
-		}
-	}
-	return features
-}
-
 // show prints the status once, or with --watch until it is interrupted. healthy describes the last one printed.
 func (o *options) show(ctx context.Context, from *source, out io.Writer) (healthy bool, err error) {
 	var errFormat error
@@ -143,7 +134,7 @@ func (o *options) show(ctx context.Context, from *source, out io.Writer) (health
 			from.addComparison(ctx, c)
 		}
 		return func(size terminal.Size) (screen string) {
-			healthy = !findings.NeedsAttention(c.Findings, liveFeatures(c))
+			healthy = !rules.NeedsAttention(c)
 			screen, errFormat = o.format(c, size)
 			return screen
 		}
@@ -156,7 +147,7 @@ func (o *options) show(ctx context.Context, from *source, out io.Writer) (health
 	return healthy, errors.Join(err, errFormat)
 }
 
-func (o *options) format(c *statuspage.Cluster, size terminal.Size) (string, error) {
+func (o *options) format(c *report.Cluster, size terminal.Size) (string, error) {
 	if o.Output == adminclient.JSON {
 		return text.JSON(c, !o.watch)
 	}

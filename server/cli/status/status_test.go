@@ -11,8 +11,7 @@ import (
 	"unicode"
 
 	"sluice/server/admin"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/slow"
 )
 
@@ -24,9 +23,9 @@ func serve(t *testing.T, handler http.HandlerFunc) string {
 }
 
 // member serves the clusters that next returns.
-func member(t *testing.T, next func() *statuspage.Cluster) string {
+func member(t *testing.T, next func() *report.Cluster) string {
 	t.Helper()
-	return reporter(t, func() admin.Cluster { return admin.Cluster{Report: statuspage.Report{Cluster: next()}} })
+	return reporter(t, func() admin.Cluster { return admin.Cluster{Report: report.Report{Cluster: next()}} })
 }
 
 func reporter(t *testing.T, next func() admin.Cluster) string {
@@ -44,9 +43,9 @@ func reporter(t *testing.T, next func() admin.Cluster) string {
 	})
 }
 
-func single(name string) *statuspage.Cluster {
-	return &statuspage.Cluster{Self: "1", Leader: "1", Members: []statuspage.Member{
-		{ID: "1", Name: name, Reach: statuspage.Live, Figures: &statuspage.Figures{}},
+func single(name string) *report.Cluster {
+	return &report.Cluster{Self: "1", Leader: "1", Members: []report.Member{
+		{ID: "1", Name: name, Reach: report.Live, Figures: &report.Figures{}},
 	}}
 }
 
@@ -57,10 +56,10 @@ func run(ctx context.Context, args ...string) (code int, output string) {
 
 func TestNamesCannotControlTheTerminal(t *testing.T) {
 	const name = "a\x1b[2J\u009b\n\t\u202e\U000e0001b"
-	url := member(t, func() *statuspage.Cluster {
+	url := member(t, func() *report.Cluster {
 		c := single(name)
 		c.Members[0].ClientURL, c.Members[0].Version = name, name
-		c.Members[0].Figures.AlarmMembers = []findings.Alarm{{Type: "NOSPACE", Member: "1"}}
+		c.Members[0].Figures.AlarmMembers = []report.Alarm{{Type: "NOSPACE", Member: "1"}}
 		return c
 	})
 	for _, form := range []string{"table", "json"} {
@@ -68,7 +67,7 @@ func TestNamesCannotControlTheTerminal(t *testing.T) {
 		if code != 1 || strings.ContainsFunc(out, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
 			t.Errorf("%s: exit status %d: %q", form, code, out)
 		}
-		var c statuspage.Cluster
+		var c report.Cluster
 		if form == "json" && (json.Unmarshal([]byte(out), &c) != nil || c.Members[0].Name != name) {
 			t.Errorf("the name is not preserved: %s", out)
 		}
@@ -79,9 +78,9 @@ func TestAnEndpointThatHangsIsAFindingAndEtcdIsNot(t *testing.T) {
 	slow.Test(t)
 	hanging := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	etcd := serve(t, http.NotFound)
-	good := member(t, func() *statuspage.Cluster {
+	good := member(t, func() *report.Cluster {
 		c := single("m1")
-		c.Members = append(c.Members, statuspage.Member{ID: "2", Reach: statuspage.Foreign, ClientURL: etcd})
+		c.Members = append(c.Members, report.Member{ID: "2", Reach: report.Foreign, ClientURL: etcd})
 		return c
 	})
 	code, out := run(t.Context(), "--timeout", "1m", "--endpoint", etcd+","+good)
@@ -126,7 +125,7 @@ func TestWatchOutlastsAFailure(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	var requests atomic.Int32
-	url := member(t, func() *statuspage.Cluster {
+	url := member(t, func() *report.Cluster {
 		if requests.Add(1) == 1 {
 			return nil
 		}

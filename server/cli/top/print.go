@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 
 	"sluice/internal/calls"
+	"sluice/internal/loads"
 	"sluice/internal/text"
 	"sluice/server/diagnosis/top"
-	"sluice/server/internal/loads"
 	"sluice/server/internal/terminal"
 )
 

@@ -12,11 +12,11 @@ import (
 	"strings"
 
 	"sluice/internal/help"
+	"sluice/internal/loads"
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/diagnosis/top"
 	"sluice/server/internal/adminclient"
-	"sluice/server/internal/loads"
 	"sluice/server/internal/redact"
 	"sluice/server/internal/terminal"
 )

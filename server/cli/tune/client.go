@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sluice/internal/connflags"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/adminclient"
 )
 
@@ -68,7 +68,7 @@ func (c *Client) named(ctx context.Context, writes bool) *Member {
 		return m
 	}
 	if cluster, err := c.conn.Cluster(ctx); err == nil && !cluster.Auth {
-		if route, err := c.routeTo(&statuspage.Member{ID: cluster.Cluster.Self, Reach: statuspage.Live}, cluster); err == nil {
+		if route, err := c.routeTo(&report.Member{ID: cluster.Cluster.Self, Reach: report.Live}, cluster); err == nil {
 			m.route = route
 		}
 	}

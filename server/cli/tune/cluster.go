@@ -14,14 +14,14 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/advice"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/adminsocket"
 )
 
 // Mark is a reading of all members' meters.
-type Mark struct{ report statuspage.Report }
+type Mark struct{ report report.Report }
 
 // Mark reads the meters, for a later AdviseSince.
 func (c *Client) Mark(ctx context.Context) (Mark, error) {
@@ -33,26 +33,26 @@ func (c *Client) Mark(ctx context.Context) (Mark, error) {
 }
 
 // Advise judges the load of the last minute, or since the last change of a setting.
-func (c *Client) Advise(ctx context.Context) (advice.Advice, error) {
+func (c *Client) Advise(ctx context.Context) (report.Advice, error) {
 	return c.AdviseSince(ctx, Mark{})
 }
 
 // AdviseSince judges the load since mark.
-func (c *Client) AdviseSince(ctx context.Context, mark Mark) (advice.Advice, error) {
+func (c *Client) AdviseSince(ctx context.Context, mark Mark) (report.Advice, error) {
 	cluster, err := c.conn.Cluster(ctx)
 	if err != nil {
-		return advice.Advice{}, err
+		return report.Advice{}, err
 	}
 	// Over a socket, this command has not needed the credentials that other members' client URLs require.
 	root := cluster.Auth && (!c.conn.Used.Socket || c.conn.Target.User != "" || c.conn.Target.Token != "")
-	return cluster.WithCommands(cluster.Advise(mark.report), c.flags(), func(member *statuspage.Tuning) bool {
+	return cluster.WithCommands(rules.Advise(cluster.Report, mark.report), c.flags(), func(member *report.Tuning) bool {
 		return root || adminsocket.IsOwn(member.Socket)
 	}), nil
 }
 
 // Command returns the shell command that makes changes, each "name=value", on all members. It contains no secret:
 // sluice tune prompts for the password.
-func (c *Client) Command(changes ...string) string { return advice.Command(c.flags(), changes...) }
+func (c *Client) Command(changes ...string) string { return report.TuneCommand(c.flags(), changes...) }
 
 func (c *Client) flags() []string { return append([]string{"--cluster"}, c.conn.Args()...) }
 
@@ -83,18 +83,18 @@ func (c *Client) Members(ctx context.Context) ([]*Member, error) {
 	return members, nil
 }
 
-func (c *Client) routeTo(m *statuspage.Member, cluster *admin.Cluster) (*adminclient.Route, error) {
+func (c *Client) routeTo(m *report.Member, cluster *admin.Cluster) (*adminclient.Route, error) {
 	self := m.ID == cluster.Cluster.Self
 	if self && c.conn.Used.Socket {
 		return c.conn.Used, nil
 	}
-	tuning := &statuspage.Tuning{Instance: adminclient.UnknownInstance}
+	tuning := &report.Tuning{Instance: adminclient.UnknownInstance}
 	switch {
 	case cluster.Tuning[m.ID] != nil:
 		tuning = cluster.Tuning[m.ID]
-	case m.Reach == statuspage.Foreign:
+	case m.Reach == report.Foreign:
 		return nil, fmt.Errorf("it is not connected, or tuning is %w", adminclient.ErrUnsupported)
-	case m.Reach != statuspage.Live:
+	case m.Reach != report.Live:
 		return nil, fmt.Errorf("it is down or cut off from the cluster (%s)", m.Why)
 	}
 	if path := tuning.Socket; adminsocket.IsOwn(path) {

@@ -14,7 +14,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 )
 
 // run runs sluice tune without an environment.
@@ -34,7 +34,7 @@ type remote struct {
 // remotes starts members m1, m2 ... with the given starters. edit may change what they report of the cluster.
 func remotes(t *testing.T, auth bool, edit func(*admin.Cluster), starters ...func(*httptest.Server)) []*remote {
 	cluster := admin.Cluster{
-		Report:     statuspage.Report{Cluster: &statuspage.Cluster{Self: "m1"}, Tuning: map[string]*statuspage.Tuning{}},
+		Report:     report.Report{Cluster: &report.Cluster{Self: "m1"}, Tuning: map[string]*report.Tuning{}},
 		ClientURLs: map[string][]string{}, Auth: auth,
 	}
 	var members []*remote
@@ -60,8 +60,8 @@ func remotes(t *testing.T, auth bool, edit func(*admin.Cluster), starters ...fun
 		start(r.Server)
 		t.Cleanup(r.Close)
 		cluster.ClientURLs[name] = []string{r.URL}
-		cluster.Tuning[name] = &statuspage.Tuning{Instance: name}
-		cluster.Cluster.Members = append(cluster.Cluster.Members, statuspage.Member{ID: name, Name: name, Reach: statuspage.Live})
+		cluster.Tuning[name] = &report.Tuning{Instance: name}
+		cluster.Cluster.Members = append(cluster.Cluster.Members, report.Member{ID: name, Name: name, Reach: report.Live})
 		members = append(members, r)
 	}
 	if edit != nil {
@@ -154,7 +154,7 @@ func TestCommandHasTheFlagsAndNoSecret(t *testing.T) {
 func TestMemberNamesCannotControlTheTerminal(t *testing.T) {
 	m := remotes(t, true, func(c *admin.Cluster) {
 		c.Cluster.Members[0].Name = "m\x1b[31m\n"
-		c.Cluster.Members[1].Reach, c.Cluster.Members[1].Why = statuspage.Late, "\x1b[2J"
+		c.Cluster.Members[1].Reach, c.Cluster.Members[1].Why = report.Late, "\x1b[2J"
 		delete(c.Tuning, "m2")
 	}, plain, plain)
 	for _, argument := range []string{"size", "size=4"} {

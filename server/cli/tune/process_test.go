@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"sluice/bench/process"
-	"sluice/server/diagnosis/advice"
+	"sluice/server/diagnosis/report"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
@@ -55,7 +55,7 @@ func mustRun(t *testing.T, args ...string) string {
 	return out
 }
 
-func advise(t *testing.T, args ...string) (a advice.Advice) {
+func advise(t *testing.T, args ...string) (a report.Advice) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(mustRun(t, append(args, "--advise", "-o", "json")...)), &a); err != nil {
 		t.Fatal(err)
@@ -63,13 +63,13 @@ func advise(t *testing.T, args ...string) (a advice.Advice) {
 	return a
 }
 
-func pageAdvice(t *testing.T, d *process.Daemon) advice.Advice {
+func pageAdvice(t *testing.T, d *process.Daemon) report.Advice {
 	t.Helper()
 	page, err := d.Page(t.Context(), statuspage.JSONPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var cluster statuspage.Cluster
+	var cluster report.Cluster
 	if err := errors.Join(json.NewDecoder(page).Decode(&cluster), page.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestAdviceCanBeFollowedOnALocalCluster(t *testing.T) {
 		t.Errorf("got %q, want %q", out, want)
 	}
 	load(t, first)
-	for _, a := range []advice.Advice{
+	for _, a := range []report.Advice{
 		advise(t, "--endpoint", c.Members[1].Client), advise(t, "--data-dir", c.Members[2].Dir), pageAdvice(t, first),
 	} {
 		if a.Setting != "flight-bytes" {

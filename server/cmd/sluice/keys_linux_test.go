@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jsonkeys"
 	"sluice/tests/testkit/longtest"
@@ -44,7 +44,7 @@ const (
 func (r resultType) keys(t *testing.T) []string {
 	t.Helper()
 	if r == statusResult {
-		return jsonkeys.OfType[statuspage.Cluster]()
+		return jsonkeys.OfType[report.Cluster]()
 	}
 	text, err := os.ReadFile("../../../bench/command/measure/testdata/" + string(r) + ".keys")
 	testkit.Check(t, err)

@@ -2,16 +2,19 @@ package incidents
 
 import (
 	"cmp"
+	"regexp"
 	"strconv"
+	"sync"
 	"time"
 
 	"sluice/internal/condition"
 	"sluice/internal/event"
+	"sluice/internal/loads"
 	"sluice/internal/steps"
-	"sluice/server/diagnosis/advice"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/internal/loads"
+	"sluice/server/diagnosis/counters"
+	"sluice/server/diagnosis/report"
 	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 // The JSON keys of this file's types are stored, and are a peer protocol.
@@ -29,44 +32,72 @@ type Point struct {
 	Reject  float64   `json:"rejected,omitempty"`
 	Rank    int       `json:"rank,omitempty"`     // higher if the advice has more to say; see look.rank
 	Judged  int       `json:"judged_s,omitempty"` // the second of the minute in which the advice was given
-	Trouble *Trouble  `json:"trouble,omitempty"`  // nil unless the minute is part of an incident
-}
-
-// Trouble says what was wrong in a minute.
-type Trouble struct {
-	Level   condition.Level `json:"level"`
-	Cause   string          `json:"cause"`             // the kind of a finding, or the advice's bottleneck
-	Members []string        `json:"members,omitempty"` // where the cause was
-	Text    string          `json:"text"`
-	// Client has caused the most load, unless it is Blamed: then the advice has found that it delayed the others.
-	Client string `json:"client,omitempty"`
-	Prefix string `json:"prefix,omitempty"` // likewise; empty if the caller may not see keys
-	Blamed bool   `json:"blamed,omitempty"`
+	// Trouble is the minute's title. It is nil unless the minute is part of an incident.
+	Trouble *report.Trouble `json:"trouble,omitempty"`
 }
 
 // summary is the part of a stored minute that a list needs.
 type summary struct {
 	Point
 	Events []event.Event `json:"events,omitempty"`
+	// Others follow Point.Trouble. One of them is the title if that turns out to be a planned restart.
+	Others []report.Trouble `json:"others,omitempty"`
+	// Whole says that every member has given its account of the whole minute. Otherwise, Parts has those that were given.
+	Whole bool   `json:"whole,omitempty"`
+	Parts []part `json:"parts,omitempty"`
+}
+
+// part is what one run of one member has counted. The member is the only source, so the longest part is the best.
+type part struct {
+	Member    string   `json:"member"`
+	Run       int64    `json:"run"`
+	Covered   float64  `json:"covered_s"`
+	Reads     float64  `json:"reads,omitempty"` // calls
+	Writes    float64  `json:"writes,omitempty"`
+	Slow      float64  `json:"slow,omitempty"`
+	Failed    float64  `json:"failed,omitempty"`
+	Reject    float64  `json:"rejected,omitempty"`
+	Latencies []uint64 `json:"latencies,omitempty"` // a metrics.Histogram without its trailing zeros
+}
+
+// count sets the figures of p from the members' parts.
+func (p *Point) count(parts []part) {
+	var latencies metrics.Histogram
+	covered := map[string]float64{}
+	*p = Point{At: p.At, Rank: p.Rank, Judged: p.Judged, Trouble: p.Trouble}
+	for _, part := range parts {
+		covered[part.Member] += part.Covered
+	}
+	for _, part := range parts {
+		var h metrics.Histogram
+		copy(h[:], part.Latencies)
+		latencies, p.Covered = latencies.Add(h), p.Covered+part.Covered
+		p.Reads += counters.Ratio(part.Reads, covered[part.Member])
+		p.Writes += counters.Ratio(part.Writes, covered[part.Member])
+		p.Slow, p.Failed, p.Reject = p.Slow+part.Slow, p.Failed+part.Failed, p.Reject+part.Reject
+	}
+	p.P50, p.P99 = latencies.Quantile(0.5), latencies.Quantile(0.99)
+	round(&p.Covered, &p.Reads, &p.Writes, &p.P50, &p.P99)
 }
 
 // Minute is all that is known of a minute.
 type Minute struct {
 	Point
 	Detail
+	Events []event.Event `json:"events,omitempty"`
 }
 
 // Detail is the part of a stored minute that is read only on request.
 type Detail struct {
-	SeenBy      string             `json:"seen_by"`
-	JudgedAt    time.Time          `json:"judged_at"` // when the advice was given; it covers the minute before
-	Advice      advice.Advice      `json:"advice"`
-	KeyedAdvice *advice.Advice     `json:"keyed_advice,omitempty"` // stored only, if Advice leaves out a prefix
-	Findings    []findings.Finding `json:"findings"`               // that held at any look
-	Members     []MemberMinute     `json:"members"`
-	MeanRequest *steps.Request     `json:"mean_request,omitempty"`
-	Top         loads.Report       `json:"top"`
-	Slowest     []tracing.Record   `json:"slowest,omitempty"`
+	SeenBy      string                `json:"seen_by"`
+	JudgedAt    time.Time             `json:"judged_at"` // when the advice was given; it covers the minute before
+	Advice      report.Advice         `json:"advice"`
+	KeyedAdvice *report.Advice        `json:"keyed_advice,omitempty"` // stored only, if Advice leaves out a prefix
+	Findings    []condition.Condition `json:"findings"`               // that held at any look
+	Members     []MemberMinute        `json:"members"`
+	MeanRequest *steps.Request        `json:"mean_request,omitempty"`
+	Top         loads.Report          `json:"top"`
+	Slowest     []tracing.Record      `json:"slowest,omitempty"`
 }
 
 // MemberMinute is one member's part of a minute.
@@ -91,39 +122,35 @@ type Stage struct {
 }
 
 // gravity orders levels. It is 0 without trouble.
-func (t *Trouble) gravity() int {
+func gravity(t *report.Trouble) int {
 	if t == nil {
 		return 0
 	}
 	return map[condition.Level]int{condition.Warn: 1, condition.Bad: 2}[t.Level]
 }
 
-// compareViews prefers the graver view of a minute, then a much more complete one, and then the one that says more. Of
-// equal views, the earliest is that of a member whose own clients felt the cause.
-func compareViews(a, b Point) int {
-	covered := 0
-	if min(a.Covered, b.Covered) < 0.75*max(a.Covered, b.Covered) {
-		covered = cmp.Compare(a.Covered, b.Covered)
-	}
-	return cmp.Or(cmp.Compare(a.Trouble.gravity(), b.Trouble.gravity()), covered, cmp.Compare(a.Rank, b.Rank),
-		cmp.Compare(b.Judged, a.Judged), cmp.Compare(a.Slow+a.Failed, b.Slow+b.Failed), cmp.Compare(a.P99, b.P99),
-		cmp.Compare(a.Covered, b.Covered))
-}
-
 // compareMinutes orders different minutes by how bad they were.
 func compareMinutes(a, b Point) int {
-	return cmp.Or(cmp.Compare(a.Trouble.gravity(), b.Trouble.gravity()), cmp.Compare(a.Failed, b.Failed),
+	return cmp.Or(cmp.Compare(gravity(a.Trouble), gravity(b.Trouble)), cmp.Compare(a.Failed, b.Failed),
 		cmp.Compare(a.Slow, b.Slow), cmp.Compare(a.P99, b.P99))
 }
 
 // forReader returns the point for a reader who may or may not see keys.
 func (p Point) forReader(hideKeys bool) Point {
-	if hideKeys && p.Trouble != nil {
+	if p.Trouble != nil {
 		p.Trouble = new(*p.Trouble)
-		p.Trouble.Prefix = ""
+		p.Trouble.Text = undated(p.Trouble.Text)
+		if hideKeys {
+			p.Trouble.Prefix = ""
+		}
 	}
 	return p
 }
+
+// ages matches the phrases that were true only when a text was written.
+var ages = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`,? ?(most recently )?[\d.]+ (s|min) ago`) })
+
+func undated(text string) string { return ages().ReplaceAllString(text, "") }
 
 // forReader is like Point.forReader. It also restores what is not stored.
 func (m Minute) forReader(hideKeys bool) Minute {
@@ -134,6 +161,14 @@ func (m Minute) forReader(hideKeys bool) Minute {
 		m.Advice = *m.KeyedAdvice
 	}
 	m.KeyedAdvice = nil
+	a := &m.Advice
+	a.Summary, a.Headline = undated(a.Summary), undated(a.Headline)
+	for i := range a.Evidence {
+		a.Evidence[i] = undated(a.Evidence[i])
+	}
+	for i := range m.Findings {
+		m.Findings[i].Text = undated(m.Findings[i].Text)
+	}
 	if m.MeanRequest != nil {
 		for i, part := range m.MeanRequest.Parts {
 			m.MeanRequest.Parts[i].Step = steps.Of(part.Name)
@@ -149,11 +184,4 @@ func roundTo(digits int, numbers ...*float64) {
 	for _, n := range numbers {
 		*n, _ = strconv.ParseFloat(strconv.FormatFloat(*n, 'g', digits, 64), 64) // it reads what it has written
 	}
-}
-
-func ratio(a, b float64) float64 {
-	if b <= 0 {
-		return 0
-	}
-	return a / b
 }

@@ -113,18 +113,22 @@ func (h *History) read(q query) (items [][]byte, err error) {
 
 // latestEvents returns a summary without a minute, which has the events that no look may have collected yet.
 func (h *History) latestEvents(log *event.Log) []byte {
-	name := text.Hex(h.peers.Self)
-	for _, m := range h.peers.Members() {
-		if m.ID == h.peers.Self && m.Name != "" {
-			name = m.Name
-		}
-	}
 	var s summary
 	for _, e := range log.Recent(2 * time.Minute) {
-		s.Events = append(s.Events, named(e, name))
+		s.Events = append(s.Events, named(e, h.name()))
 	}
 	item, _ := json.Marshal(s) // times and texts
 	return item
+}
+
+// name returns that of this member.
+func (h *History) name() string {
+	for _, m := range h.peers.Members() {
+		if m.ID == h.peers.Self && m.Name != "" {
+			return m.Name
+		}
+	}
+	return text.Hex(h.peers.Self)
 }
 
 // named returns a member's event as it is stored.
@@ -164,7 +168,7 @@ func askAll[T summary | Minute](ctx context.Context, h *History, q query) (items
 // Since returns the history from a time until now.
 func (h *History) Since(ctx context.Context, from time.Time) *Timeline {
 	q := query{From: from.Truncate(time.Minute), To: h.now()}
-	summaries, missing := askAll[summary](ctx, h, q)
+	summaries, missing := askAll[summary](ctx, h, query{From: q.From.Add(-plannedMax), To: q.To})
 	t := newTimeline(q, summaries, hide.Keys(ctx))
 	t.Missing = missing
 	return t
@@ -173,10 +177,17 @@ func (h *History) Since(ctx context.Context, from time.Time) *Timeline {
 // At returns the minute that contains a time.
 func (h *History) At(ctx context.Context, at time.Time) (*Minute, error) {
 	at = at.Truncate(time.Minute)
+	var summaries []summary
+	var around sync.WaitGroup
+	around.Go(func() {
+		summaries, _ = askAll[summary](ctx, h, query{From: at.Add(-plannedMax), To: at.Add(plannedMax)})
+	})
 	views, missing := askAll[Minute](ctx, h, query{From: at, To: at, Detail: true})
+	around.Wait()
 	if len(views) > 0 {
-		best := slices.MaxFunc(views, func(a, b Minute) int { return compareViews(a.Point, b.Point) })
-		return new(best.forReader(hide.Keys(ctx))), nil
+		m := mergeDetails(views, summaries)
+		m.Events = newTimeline(query{From: at, To: at.Add(time.Minute - stepMin)}, summaries, hide.Keys(ctx)).Events
+		return new(m.forReader(hide.Keys(ctx))), nil
 	}
 	reason := "no member has a record of it"
 	if at.Add(time.Minute).After(h.now()) {

@@ -14,17 +14,20 @@ import (
 	"sluice/internal/event"
 	"sluice/internal/periodic"
 	"sluice/internal/text"
-	"sluice/server/diagnosis/advice"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/counters"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/diagnosis/statuspage"
-	"sluice/tracing"
+	"sluice/tracing/metrics"
 )
 
 const (
-	// startGrace is how long a started member may lack its peers and a leader before that is trouble.
-	startGrace = 5 * time.Second
-	// pausedAbove is the time between two ticks from which the member was not running. A look can take half of it.
-	pausedAbove = 6 * time.Second
+	// grace is how long a member may lack its peers and a leader after its start or a pause, before that is trouble.
+	grace = 5 * time.Second
+	// pausedAbove is the delay of a tick, or of the end of a look, from which the member was not running.
+	pausedAbove = time.Second
+	// lookMax is how long a look waits for the other members.
+	lookMax = 3 * time.Second
 	// stepMin is the least step of the clock that is an event.
 	stepMin = 10 * time.Second
 	// stopWait bounds each of the last look and the last write.
@@ -38,8 +41,8 @@ const (
 // Page is the part of statuspage.Pipeline that a minute is made of.
 type Page interface {
 	Symptoms() statuspage.Symptoms
-	Look(ctx context.Context, window time.Duration) statuspage.Report
-	AdviceWithKeys(statuspage.Report) advice.Advice
+	Look(context.Context, statuspage.Question) report.Report
+	Advice(report.Report) report.Advice
 }
 
 // Member is what Record observes.
@@ -47,37 +50,31 @@ type Member struct {
 	Page     Page
 	Events   *event.Log // which Page reads
 	Standing func() Standing
+	// Stop returns the event of the member's stop. Record calls it when its context has ended.
+	Stop func() event.Event
 }
 
 // recorder is the state of Record.
 type recorder struct {
 	*History
 	Member
-	queue    chan []byte
-	encoder  encoder
-	observer observer
-	schedule schedule
-	tally    tally
-	started  time.Time
-	ticked   time.Time
-	wall     time.Time          // of ticked, by History.now
-	lasting  []findings.Finding // at the last look
-	stored   []event.Event      // of the previous minute, because a look returns some of them again
-	usual    float64            // see callLevel
-	silences int                // consecutive looks at which a connected member has not responded
+	queue     chan []byte
+	encoder   encoder
+	observer  observer
+	schedule  schedule
+	started   time.Time
+	ticked    time.Time             // the start of the last tick
+	wall      time.Time             // of ticked, by History.now
+	active    time.Time             // when the member was last known to run
+	woke      time.Time             // when its last pause ended
+	looked    bool                  // at least once
+	lookAgain bool                  // at the next tick
+	lasting   []condition.Condition // at the last look
+	stored    []event.Event         // of the previous minute, because a look returns some of them again
+	usual     float64               // see rules.Harms
+	silences  int                   // consecutive looks at which a connected member has not responded
 
 	open openMinute
-}
-
-// openMinute is the minute in progress.
-type openMinute struct {
-	at       time.Time // by the wall clock
-	began    time.Time // by the monotonic clock
-	kept     *look     // nil before the first look
-	level    condition.Level
-	findings []findings.Finding
-	slowest  []tracing.Record
-	events   []event.Event
 }
 
 // Record adds minutes to the history until ctx ends. Call it once. A defect in it ends the recording, not the member.
@@ -88,8 +85,9 @@ func (h *History) Record(ctx context.Context, m Member) {
 		}
 	}()
 	now := time.Now()
-	r := &recorder{History: h, Member: m, queue: make(chan []byte, queuedMax), started: now, ticked: now, wall: h.now()}
-	r.open = openMinute{at: r.wall.Truncate(time.Minute), began: now}
+	r := &recorder{History: h, Member: m, queue: make(chan []byte, queuedMax), started: now, ticked: now, active: now}
+	r.wall = h.now()
+	r.begin(time.Minute)
 	h.mu.Lock()
 	h.events = m.Events
 	h.mu.Unlock()
@@ -114,16 +112,18 @@ func (h *History) Record(ctx context.Context, m Member) {
 		case <-ctx.Done():
 		}
 	}
+	stop := m.Stop()
+	m.Events.Add(stop)
 	if !r.joining() {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
 		defer cancel()
-		r.count(r.Page.Look(last, r.window()), false)
+		r.look(last, statuspage.Question{Began: r.window(), Stop: new(named(stop, r.name()))}, false)
 		r.finish()
 	}
 }
 
 // joining reports whether the member still waits for its first data. Until then, it knows no cluster to describe.
-func (r *recorder) joining() bool { return r.tally.processes == nil && len(r.peers.Members()) == 0 }
+func (r *recorder) joining() bool { return !r.looked && len(r.peers.Members()) == 0 }
 
 // write stores frames until the queue is closed. It logs only the first of a series of failures.
 func (h *History) write(queue <-chan []byte) {
@@ -137,7 +137,22 @@ func (h *History) write(queue <-chan []byte) {
 	}
 }
 
+// begin opens the minute of the last tick. It reaches back to its start, but at most by some time.
+func (r *recorder) begin(reach time.Duration) {
+	at := r.wall.Truncate(time.Minute)
+	r.open = openMinute{at: at, began: r.ticked.Add(-min(r.wall.Sub(at), reach))}
+}
+
+// notePause notices that the member has not run, if more than the expected time has passed since it last did.
+func (r *recorder) notePause(expected time.Duration) {
+	if time.Since(r.active) > expected+pausedAbove {
+		r.woke = time.Now()
+	}
+	r.active = time.Now()
+}
+
 func (r *recorder) tick(ctx context.Context) {
+	r.notePause(time.Second)
 	now, wall, standing := time.Now(), r.now(), r.Standing()
 	passed, up := now.Sub(r.ticked), now.Sub(r.started)
 	if step := wall.Sub(r.wall) - passed; step.Abs() >= stepMin {
@@ -146,7 +161,7 @@ func (r *recorder) tick(ctx context.Context) {
 	}
 	r.ticked, r.wall = now, wall
 	symptoms := r.Page.Symptoms()
-	events := r.observer.observe(standing, passed > pausedAbove)
+	events := r.observer.observe(standing, now.Sub(r.woke) < grace)
 	for _, e := range events {
 		r.Events.Add(e)
 	}
@@ -156,39 +171,37 @@ func (r *recorder) tick(ctx context.Context) {
 	if standing.LostPeers > 0 {
 		symptoms |= statuspage.LostPeer
 	}
+	if standing.Undelivered {
+		symptoms |= statuspage.Undelivered
+	}
 	if r.joining() {
-		r.started, r.open.at = now, wall.Truncate(time.Minute)
+		r.started = now
+		r.begin(0)
 		return
 	}
-	starting := up < startGrace && (standing.Leader == 0 || standing.LostPeers > 0 || standing.Members == nil)
+	starting := up < grace && (standing.Leader == 0 || standing.LostPeers > 0 || standing.Members == nil)
 	ends := !wall.Truncate(time.Minute).Equal(r.open.at)
-	if starting || !r.schedule.due(up, symptoms) && !ends && r.tally.processes != nil && r.silences != 1 {
+	if !ends && (starting || !r.schedule.due(up, symptoms) && r.looked && !r.lookAgain && r.silences != 1) {
 		return
 	}
-	report := r.Page.Look(ctx, r.window())
-	if ctx.Err() != nil {
-		return
-	}
-	judged := r.confirmed(report.Cluster)
-	r.count(report, judged)
+	q := statuspage.Question{Began: r.window()}
 	if ends {
+		q.Ended = max(min(wall.Sub(wall.Truncate(time.Minute)), passed), time.Nanosecond)
+	}
+	r.lookAgain = r.look(ctx, q, !starting) && ends // the new minute has that fault too
+	if ends && ctx.Err() == nil {
 		r.finish()
-		r.tally.next(report)
-		r.open = openMinute{at: wall.Truncate(time.Minute), began: now}
-		if c := report.Cluster; judged && findingLevel(c.Findings) == condition.Bad { // it may end before the next look
-			r.open.kept = &look{cluster: c, keyed: r.Page.AdviceWithKeys(report), harm: -1}
-			r.open.level, r.open.findings = condition.Bad, c.Findings
-		}
+		r.begin(passed)
 	}
 	r.publish()
 }
 
 // confirmed reports whether a look can be believed. A request can fail because this member was paused, so the silence
 // of a connected member counts only at the second look, which follows at once.
-func (r *recorder) confirmed(c *statuspage.Cluster) bool {
+func (r *recorder) confirmed(c *report.Cluster) bool {
 	r.silences++
-	if !slices.ContainsFunc(c.Members, func(m statuspage.Member) bool {
-		return m.Failure == "" && (m.Reach == statuspage.Late || m.Reach == statuspage.Silent)
+	if !slices.ContainsFunc(c.Members, func(m report.Member) bool {
+		return m.Failure == "" && (m.Reach == report.Late || m.Reach == report.Silent)
 	}) {
 		r.silences = 0
 	}
@@ -196,31 +209,46 @@ func (r *recorder) confirmed(c *statuspage.Cluster) bool {
 }
 
 // window returns the time that the open minute has lasted.
-func (r *recorder) window() time.Duration { return max(time.Since(r.open.began), time.Second) }
+func (r *recorder) window() time.Duration { return max(time.Since(r.open.began), time.Nanosecond) }
 
-// count adds a look to the open minute. Unless it is judged, its findings are ignored: the last look of a member would
-// report the others that stop with it.
-func (r *recorder) count(report statuspage.Report, judged bool) {
-	o, c := &r.open, report.Cluster
-	r.tally.add(report, r.window().Seconds())
+// look adds a look to the open minute, and reports whether it has found a serious fault. The member is no witness of its
+// peers while it starts or stops, or just after a pause: it would report its own absence as theirs.
+func (r *recorder) look(ctx context.Context, q statuspage.Question, witness bool) bool {
+	o, rep := &r.open, r.Page.Look(ctx, q)
+	r.notePause(lookMax)
+	r.looked = true
+	c := rep.Cluster
+	witness = r.confirmed(c) && witness && ctx.Err() == nil && time.Since(r.woke) >= grace
+	o.addAccounts(rep, q.Ended > 0)
+	l := &look{cluster: c, keyed: r.Page.Advice(rep)}
 	for _, m := range c.Members {
-		if t := report.Tuning[m.ID]; t != nil && t.Interval != nil {
-			o.slowest = statuspage.Slowest(append(o.slowest, t.Interval.Slowest...))
-			r.addEvents(cmp.Or(m.Name, m.ID), t.Interval.Events)
+		if t := rep.Tuning[m.ID]; t != nil && t.Minute != nil {
+			r.addEvents(m.Title(), t.Minute.Events)
 		}
 	}
-	record, timed := r.tally.calls()
-	l := &look{cluster: c, keyed: r.Page.AdviceWithKeys(report)}
-	o.level = graver(o.level, callLevel(record, timed, *c.Advice, r.usual))
-	l.harm = record.Total(calls.Slow).Seconds + record.Total(calls.Failed).Count + record.Total(calls.Refused).Count
-	if judged {
-		o.level = graver(o.level, findingLevel(c.Findings))
-		o.findings = addFindings(o.findings, c.Findings)
-		r.noteFindings(slices.Concat(c.Findings, c.Notices))
+	for _, a := range o.accounts {
+		l.harm += a.Counters.Calls.Total(calls.Slow).Seconds + a.part().Failed
 	}
-	if o.kept == nil || (judged || findingLevel(c.Findings) == "") && l.explainsMore(o.kept) {
+	found := slices.Clone(rules.Witnessed(c))
+	if !witness {
+		found = slices.DeleteFunc(found, func(f condition.Condition) bool {
+			return f.Kind != condition.Alarm && (f.Member != c.Self || f.Kind == condition.Link)
+		})
+	}
+	if !reflect.DeepEqual(found, c.Findings) { // the advice must not begin with a finding that was withdrawn
+		c.Findings = found
+		c.Advice, l.keyed = new(r.Page.Advice(rep.WithoutKeys())), r.Page.Advice(rep)
+	}
+	faults := rules.Faults(rep, found)
+	o.addFaults(faults, found, r.now())
+	o.addHarms(l, rules.Harms(rep, r.usual))
+	if witness {
+		r.noteFindings(slices.Concat(found, c.Notices))
+	}
+	if o.kept == nil || l.explainsMore(o.kept, l.rank(), o.kept.rank()) {
 		o.kept = l
 	}
+	return slices.ContainsFunc(faults, func(t report.Trouble) bool { return t.Rank >= report.Leaderless })
 }
 
 // addEvents adds those of a member that are new.
@@ -240,11 +268,11 @@ func (r *recorder) addEvents(member string, events []event.Event) {
 }
 
 // noteFindings makes an event of each finding that the previous look did not have, except for passing delays.
-func (r *recorder) noteFindings(found []findings.Finding) {
+func (r *recorder) noteFindings(found []condition.Condition) {
 	for _, f := range found {
-		known := slices.ContainsFunc(r.lasting, func(old findings.Finding) bool { return sameFinding(f, old) })
+		known := slices.ContainsFunc(r.lasting, sameFinding(f))
 		if !known && (f.Kind != condition.Slow || f.Level == condition.Bad) {
-			e := event.New(event.Finding, "%s", advice.FirstSentence(f.Text)).
+			e := event.New(event.Finding, "%s", report.FirstSentence(f.Text)).
 				Keyed("%s %s %d", f.Kind, f.Member, r.open.at.Unix()/60)
 			if f.Kind == condition.Notice { // it has its own date, and outlasts restarts
 				e.Key = e.Text
@@ -256,56 +284,52 @@ func (r *recorder) noteFindings(found []findings.Finding) {
 }
 
 // encode returns the frame of the open minute, which must have a look.
-func (r *recorder) encode() []byte {
-	o, c := &r.open, r.open.kept.cluster
-	m := Minute{
-		Point: Point{At: o.at.UTC(), Rank: 2 * o.kept.rank(), Judged: int(c.At.Sub(o.at).Seconds())},
-		Detail: Detail{
-			SeenBy: cmp.Or(c.Members[0].Name, c.Self), JudgedAt: c.At.UTC().Truncate(time.Second), Advice: *c.Advice,
-			Findings: addFindings(o.findings, nil), Slowest: o.slowest,
-		},
-	}
-	if m.Advice.Ended == 0 {
-		m.Rank++
-	}
-	round(&m.Advice.Seconds, &m.Advice.Ended)
-	if !reflect.DeepEqual(o.kept.keyed, *c.Advice) {
-		m.KeyedAdvice = &o.kept.keyed
-	}
-	r.tally.fill(&m, c)
-	m.Trouble = o.kept.trouble(o.level, m.Top)
-	encoded, err := r.encoder.encode(summary{m.Point, o.events}, m.Detail)
+func (r *recorder) encode() (encoded []byte, failed bool) {
+	s, detail := r.open.describe()
+	encoded, err := r.encoder.encode(s, detail)
 	if err != nil {
 		r.log.Warn("cannot encode a minute of the incident history", zap.Error(err))
 	}
-	return encoded
+	return encoded, s.Failed > 0
 }
 
-// publish shows the open minute to queries.
+// save queues a frame for the disk. If that is stalled, the frame is lost.
+func (r *recorder) save(encoded []byte) {
+	select {
+	case r.queue <- encoded:
+	default:
+	}
+}
+
+// publish shows the open minute to queries. It also stores the minute once calls have failed, because a crash may follow.
 func (r *recorder) publish() {
 	var encoded []byte
 	if r.open.kept != nil {
-		encoded = r.encode()
+		var failed bool
+		if encoded, failed = r.encode(); failed && !r.open.saved {
+			r.open.saved = true
+			r.save(encoded)
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.current = encoded
 }
 
-// finish queues the open minute for the disk. If that is stalled, the minute is lost.
+// finish stores the open minute.
 func (r *recorder) finish() {
-	encoded := r.encode()
+	encoded, _ := r.encode()
 	r.mu.Lock()
 	r.previous, r.current = encoded, nil
 	r.mu.Unlock()
-	select {
-	case r.queue <- encoded:
-	default:
-	}
+	r.save(encoded)
 	r.stored = r.open.events
-	const callsMin, weight = 50, 0.02
-	if _, timed := r.tally.calls(); timed.Count >= callsMin {
-		mean := timed.Seconds / timed.Count
-		r.usual = cmp.Or(r.usual, mean)*(1-weight) + mean*weight
+	const weight = 0.02
+	var timed metrics.Timing
+	for _, a := range r.open.accounts {
+		timed = timed.Add(a.Counters.Requests(), 1)
+	}
+	if timed.Count >= counters.RequestsMin {
+		r.usual = cmp.Or(r.usual, timed.Mean())*(1-weight) + timed.Mean()*weight
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/event"
+	"sluice/server/diagnosis/report"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/privilege/hide"
 	"sluice/stages/apply/members"
@@ -44,11 +45,11 @@ func TestHealthyHourHasNoIncidentAndOneLookAMinute(t *testing.T) {
 		c.startAll()
 		wait.Advance(time.Hour + 10*time.Second)
 		got := c.members[1].since(2 * time.Hour)
-		if len(got.Incidents)+len(got.Gaps) > 0 || len(got.Points) != 60 || got.Points[30].Writes != 300 {
+		if len(got.Incidents)+len(got.Gaps) > 0 || len(got.Points) != 60 || got.Points[30].Writes != 30 {
 			t.Errorf("got %+v", got)
 		}
-		if starts := texts(got.Events, event.Start); len(starts) != 3 || c.looks > 3*63 {
-			t.Errorf("starts: %q; looks: %d", starts, c.looks)
+		if starts := texts(got.Events, event.Start); len(starts) != 3 || c.looks.Load() > 3*63 {
+			t.Errorf("starts: %q; looks: %d", starts, c.looks.Load())
 		}
 	})
 }
@@ -60,8 +61,8 @@ func TestJoiningMemberRecordsOnceItKnowsTheCluster(t *testing.T) {
 		wait.Advance(3 * time.Minute)
 		c.members[0].stop()
 		c.members[0].start()
-		if c.looks > 0 {
-			t.Errorf("%d looks at an unknown cluster", c.looks)
+		if looks := c.looks.Load(); looks > 0 {
+			t.Errorf("%d looks at an unknown cluster", looks)
 		}
 		c.joining.Store(false)
 		joined := time.Now().Add(-time.Second).Truncate(time.Minute)
@@ -73,17 +74,17 @@ func TestJoiningMemberRecordsOnceItKnowsTheCluster(t *testing.T) {
 }
 
 // defectivePage panics at each look.
-type defectivePage struct{ *fakeMember }
+type defectivePage struct{ *statuspage.Pipeline }
 
-func (defectivePage) Look(context.Context, time.Duration) statuspage.Report { panic("a defect") }
+func (defectivePage) Look(context.Context, statuspage.Question) report.Report { panic("a defect") }
 
 func TestDefectInALookIsLoggedAndEndsOnlyTheRecording(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *fakeCluster) {
 		c.startAll()
 		m := c.members[0]
 		core, logs := logobserver.New(zap.ErrorLevel)
-		h := New(t.TempDir(), statuspage.Peers{Self: m.id, Members: m.known, Call: m.call}, zap.New(core))
-		h.Record(t.Context(), Member{Page: defectivePage{m}, Events: new(event.Log), Standing: m.standing})
+		h := New(t.TempDir(), statuspage.Peers{Self: m.id, Members: m.known}, zap.New(core))
+		h.Record(t.Context(), m.recorded(defectivePage{m.run.Load().page}, new(event.Log)))
 		if logs.FilterMessageSnippet("panic").Len() != 1 {
 			t.Errorf("logged %v", logs.All())
 		}
@@ -95,7 +96,7 @@ func TestIncidentOutlastsItsCauseAndARestartOfEveryMember(t *testing.T) {
 		c.startAll()
 		wait.Advance(70 * time.Second)
 		began := time.Now()
-		c.slowDown(8 * time.Second)
+		during(&c.members[2].rejects, 40*time.Second)
 		if got := c.members[0].since(time.Hour).Incidents; len(got) != 1 {
 			t.Errorf("the open minute has the incidents %+v", got)
 		}
@@ -105,19 +106,20 @@ func TestIncidentOutlastsItsCauseAndARestartOfEveryMember(t *testing.T) {
 		c.startAll()
 		wait.Advance(70 * time.Second)
 		got := c.members[0].since(time.Hour)
-		want := Trouble{
-			Level: condition.Warn, Cause: "cpu", Text: "Lists are the limit.", Client: "the user batch",
-			Prefix: `"/secret/"`, Blamed: true,
+		want := report.Trouble{
+			Level: condition.Warn, Cause: "rejections", Text: "Many attempts were rejected: lease not found.",
+			Client: "the user batch at h", Prefix: `"/secret/"`, Role: report.Affected, Rank: report.Errors,
 		}
 		if len(got.Incidents) != 1 || fmt.Sprint(got.Incidents[0].Trouble) != fmt.Sprint(want) ||
-			got.Incidents[0].Slow != 80 || got.Incidents[0].To.Sub(got.Incidents[0].From) != time.Minute {
+			got.Incidents[0].Reject != 400 || got.Incidents[0].To.Sub(got.Incidents[0].From) != time.Minute {
 			t.Errorf("incidents: %+v", got.Incidents)
 		}
 		if len(got.Gaps) != 1 || got.Gaps[0].To.Sub(got.Gaps[0].From) != 2*time.Minute {
 			t.Errorf("gaps: %+v", got.Gaps)
 		}
 		m, err := c.members[0].history.At(t.Context(), began)
-		if err != nil || m.Advice.Summary != want.Text || m.Advice.Prefix != want.Prefix || m.Members[2].Writes != 100 {
+		if err != nil || m.Trouble.Text != want.Text || !strings.Contains(m.Advice.Summary, "lease not found") ||
+			strings.Contains(m.Advice.Text(), " ago") || m.Members[2].Writes != 10 {
 			t.Errorf("the minute is %+v: %v", m, err)
 		}
 		if _, err := c.members[0].history.At(t.Context(), got.Gaps[0].From); err == nil {
@@ -130,17 +132,17 @@ func TestAnyMemberKnowsOfOneThatDiedAndOfItsOwnAbsence(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *fakeCluster) {
 		c.startAll()
 		wait.Advance(70 * time.Second)
-		c.slowDown(8 * time.Second)
-		wait.Advance(time.Minute)
-		c.members[2].stop()
+		during(&c.members[2].rejects, 40*time.Second)
+		wait.Advance(28 * time.Second)
+		c.members[2].crash()
 		wait.Advance(3 * time.Minute)
 		check := func(got *Timeline) {
 			t.Helper()
-			if in := got.Incidents; len(in) != 2 || in[0].Slow != 80 || in[1].Cause != "unreachable" ||
+			if in := got.Incidents; len(in) != 2 || in[0].Reject != 400 || in[1].Cause != "unreachable" ||
 				in[1].Level != condition.Bad || in[1].To.Sub(in[1].From) != 4*time.Minute || len(got.Gaps) > 0 {
 				t.Errorf("incidents: %+v; gaps: %v", in, got.Gaps)
 			}
-			if found := texts(got.Events, event.Finding); !slices.Equal(found, []string{"m3 is not connected."}) {
+			if found := texts(got.Events, event.Finding); !slices.Equal(found, []string{"m3 is not connected: connection refused."}) {
 				t.Errorf("findings: %q", found)
 			}
 		}
@@ -209,7 +211,7 @@ func TestSteppedClockLosesNoMinuteAndLeavesAGap(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 		for _, p := range got.Points {
-			if p.Writes != 300 {
+			if p.Writes != 30 {
 				t.Errorf("a rate is wrong: %+v", p)
 			}
 		}
@@ -220,7 +222,7 @@ func TestOnlyCallersWhoMaySeeKeysGetPrefixes(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *fakeCluster) {
 		c.startAll()
 		wait.Advance(10 * time.Second)
-		c.slowDown(8 * time.Second)
+		during(&c.members[2].rejects, 40*time.Second)
 		wait.Advance(2 * time.Minute)
 		for _, query := range []string{"since=1h", "at=2000-01-01T00:00:30Z"} {
 			for _, hidden := range []bool{false, true} {

@@ -15,6 +15,7 @@ type Standing struct {
 	LeaderLosses       float64          // how often it has lost a leader that did not hand over
 	Members            []members.Member // nil until they are up to date
 	LostPeers          int
+	Undelivered        bool // responses do not reach a client
 }
 
 // observer turns the changes of a Standing into events.

@@ -2,11 +2,12 @@ package incidents
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
+	"sluice/internal/cause"
 	"sluice/internal/event"
+	"sluice/server/diagnosis/report"
 )
 
 // These bound the lists of a Timeline.
@@ -41,7 +42,7 @@ type Span struct {
 // Incident is a series of minutes with the same trouble. Its Trouble is that of its worst minute.
 type Incident struct {
 	Span
-	Trouble
+	report.Trouble
 	Worst  time.Time `json:"worst"`
 	P99    float64   `json:"p99_us"` // of the minute in which it was highest
 	Slow   float64   `json:"slow"`
@@ -51,12 +52,15 @@ type Incident struct {
 
 func newTimeline(q query, summaries []summary, hideKeys bool) *Timeline {
 	t := &Timeline{From: q.From, To: q.To, Gaps: []Span{}, Points: []Point{}}
-	minutes := bestViews(summaries)
+	events := eventsOf(summaries)
+	minutes := slices.DeleteFunc(mergeMinutes(summaries, events), func(p Point) bool { return p.At.Before(q.From) })
 	for i := range minutes {
 		minutes[i] = minutes[i].forReader(hideKeys)
 	}
 	t.Incidents = incidentsOf(minutes)
-	events := eventsOf(summaries, q)
+	events = slices.DeleteFunc(events, func(e event.Event) bool {
+		return e.At.Before(q.From) || e.At.After(q.To.Add(stepMin)) // another member's clock can be ahead
+	})
 	all := len(events)
 	t.Events = event.Limit(events, listedEventsMax)
 	t.EventsOmitted = all - len(t.Events)
@@ -87,17 +91,6 @@ func newTimeline(q query, summaries []summary, hideKeys bool) *Timeline {
 	return t
 }
 
-// bestViews returns one view of each minute, the oldest first.
-func bestViews(summaries []summary) []Point {
-	best := map[int64]Point{}
-	for _, s := range summaries {
-		if other, known := best[s.At.Unix()]; !s.At.IsZero() && (!known || compareViews(s.Point, other) > 0) {
-			best[s.At.Unix()] = s.Point
-		}
-	}
-	return slices.SortedFunc(maps.Values(best), func(a, b Point) int { return a.At.Compare(b.At) })
-}
-
 func incidentsOf(minutes []Point) []Incident {
 	list := []Incident{}
 	var worst Point
@@ -106,18 +99,31 @@ func incidentsOf(minutes []Point) []Incident {
 			continue
 		}
 		last := len(list) - 1
-		if last < 0 || !list[last].To.Equal(m.At) || list[last].Cause != m.Trouble.Cause ||
-			!slices.Equal(list[last].Members, m.Trouble.Members) {
+		if last < 0 || !list[last].To.Equal(m.At) || !continues(list[last].Trouble, *m.Trouble) {
 			list, last, worst = append(list, Incident{Span: Span{From: m.At}}), last+1, m
 		}
 		if compareMinutes(m, worst) > 0 {
 			worst = m
 		}
-		in := &list[last]
-		in.To, in.Trouble, in.Worst, in.P99 = m.At.Add(time.Minute), *worst.Trouble, worst.At, max(in.P99, m.P99)
+		in, title := &list[last], *worst.Trouble
+		if in.Rank > title.Rank || title.Client == "" && in.Client != "" { // an earlier minute has said more
+			title, title.Level = in.Trouble, worst.Trouble.Level
+		} else if m.Trouble.Rank > title.Rank {
+			title, title.Level = *m.Trouble, worst.Trouble.Level
+		}
+		in.To, in.Trouble, in.Worst, in.P99 = m.At.Add(time.Minute), title, worst.At, max(in.P99, m.P99)
 		in.Slow, in.Failed, in.Reject = in.Slow+m.Slow, in.Failed+m.Failed, in.Reject+m.Reject
 	}
 	return list
+}
+
+// continues reports whether two troubles are one incident. A member that is paused does not respond either.
+func continues(a, b report.Trouble) bool {
+	away := func(t report.Trouble) bool { return t.Cause == cause.Pause || t.Rank == report.Absent }
+	if a.Rank == report.Errors {
+		return a.Text == b.Text
+	}
+	return sameTrouble(a, b) || away(a) && away(b) && slices.Equal(a.Members, b.Members)
 }
 
 // eventID is equal for all reports of one event.
@@ -134,7 +140,7 @@ func identity(e event.Event) eventID {
 }
 
 // eventsOf returns each event of an interval once.
-func eventsOf(summaries []summary, q query) []event.Event {
+func eventsOf(summaries []summary) []event.Event {
 	first := map[eventID]event.Event{}
 	for _, s := range summaries {
 		for _, e := range s.Events {
@@ -146,10 +152,8 @@ func eventsOf(summaries []summary, q query) []event.Event {
 	}
 	events := []event.Event{}
 	for _, e := range first {
-		if !e.At.Before(q.From) && !e.At.After(q.To.Add(stepMin)) { // another member's clock can be ahead
-			e.Key = ""
-			events = append(events, e)
-		}
+		e.Key = ""
+		events = append(events, e)
 	}
 	slices.SortFunc(events, func(a, b event.Event) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Text, b.Text)) })
 	return events

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"sync"
+
+	"sluice/internal/text"
 )
 
 // Peers is how a query about the whole cluster reaches the other members.
@@ -42,7 +44,7 @@ func AskAll[T any](
 		if failures[i] == nil {
 			responses = append(responses, results[i])
 		} else {
-			missing = append(missing, cmp.Or(m.Name, hex(m.ID)))
+			missing = append(missing, cmp.Or(m.Name, text.Hex(m.ID)))
 		}
 	}
 	return responses, missing

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/bubble"
 	"sluice/tracing/metrics"
 )
 
-func kinds(found []findings.Finding) (list []string) {
+func kinds(found []condition.Condition) (list []string) {
 	for _, f := range found {
 		list = append(list, string(f.Kind))
 	}
@@ -55,11 +55,11 @@ func TestConditionsReachPeersUnchangedEvenIfTheirKindIsUnknown(t *testing.T) {
 			return w.Body.Bytes(), nil
 		}
 	})
-	want := []findings.Finding{{
+	want := []condition.Condition{{
 		Level: "bad", Kind: "future", Member: "3", Text: "a has news.", Commands: []string{"act"},
 		Runbook: "docs/runbooks.md#news",
 	}}
-	var c Cluster
+	var c report.Cluster
 	if err := json.Unmarshal(get(reader, JSONPath).Body.Bytes(), &c); err != nil || !reflect.DeepEqual(c.Findings, want) {
 		t.Errorf("%+v, %v", c.Findings, err)
 	}
@@ -90,21 +90,6 @@ func TestTheGaugeFollowsTheFindingsWithoutAskingPeers(t *testing.T) {
 	leader = 3
 	if got := raised(t, p); len(got) > 0 {
 		t.Error(got)
-	}
-}
-
-func TestMemberWithoutAListIsJudgedByItsAnnouncedHealth(t *testing.T) {
-	health := &MemberHealth{State: "healthy"}
-	c := Cluster{Self: "1", Leader: "1", Members: []Member{
-		{ID: "1", Reach: Live, Figures: &Figures{Conditions: []findings.Finding{}}},
-		{ID: "2", Reach: Live, Figures: &Figures{}, Health: health},
-	}}
-	if found, _ := c.Assess(); len(found) > 0 {
-		t.Errorf("a healthy member has the findings %+v", found)
-	}
-	health.Mismatch = true
-	if found, _ := c.Assess(); !slices.Equal(kinds(found), []string{"mismatch"}) {
-		t.Errorf("got %+v, want a mismatch", found)
 	}
 }
 

@@ -1,7 +1,7 @@
 // Package statuspage shows the state of a cluster: the figures of each member's stages and mailboxes, as JSON for
 // scripts and as a page for people.
 //
-//   - Owns: the newest readings of this member's metrics, a second apart; the page.
+//   - Owns: this member's ring of counters; the page.
 //   - Receives: GET /pipeline and GET /pipeline.json; peers' requests for this member's figures.
 //   - Emits: requests for the peers' figures.
 //   - Invariants: no figure contains a client's key or value. While authentication is enabled, only root sees the

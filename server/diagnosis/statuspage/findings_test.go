@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/server/diagnosis/advice"
+	"sluice/internal/cause"
+	"sluice/server/diagnosis/counters"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 	"sluice/tracing"
@@ -17,9 +19,12 @@ func TestGrowthIsForecastWithoutAnOpenPage(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		began := time.Now()
 		p := fake(func(c *Config) {
-			c.State = func(int, int) State {
+			c.Database = func() counters.Reading {
+				return counters.Reading{Size: int64(time.Since(began)/time.Second) << 20, Quota: 1200 << 20}
+			}
+			c.State = func() *report.Figures {
 				size := int64(time.Since(began)/time.Second) << 20
-				return State{Store: Store{Size: size, InUse: size, Quota: 1200 << 20}}
+				return &report.Figures{Store: report.Store{Size: size, InUse: size, Quota: 1200 << 20}}
 			}
 		})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -33,7 +38,7 @@ func TestGrowthIsForecastWithoutAnOpenPage(t *testing.T) {
 		wait.Advance(5 * time.Minute)
 		c := p.Cluster(ctx)
 		if len(c.Findings) != 1 || !strings.Contains(c.Findings[0].Text, "60 MiB a minute, which leaves 10 min") ||
-			c.Advice.Bottleneck != advice.Capacity {
+			c.Advice.Bottleneck != cause.Capacity {
 			t.Errorf("at half of the quota: %+v, %+v", c.Findings, c.Advice)
 		}
 	})
@@ -47,7 +52,7 @@ func TestDisconnectedMemberIsNotTakenForEtcd(t *testing.T) {
 		c.Ask = func(context.Context, uint64, []byte) ([]byte, error) { return nil, ErrForeign }
 	})
 	c := p.Cluster(t.Context())
-	if etcd, down := c.Members[1], c.Members[2]; etcd.Reach != Foreign || down.Reach != Silent ||
+	if etcd, down := c.Members[1], c.Members[2]; etcd.Reach != report.Foreign || down.Reach != report.Silent ||
 		down.Why != "connection refused" || len(c.Findings) != 1 {
 		t.Errorf("%+v", c)
 	}

@@ -4,16 +4,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sluice/server/diagnosis/report"
 )
 
 func TestJSONHasEachMembersHealthAndAges(t *testing.T) {
 	now := time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
-	past, ahead := &Job{Interval: 600, Last: now.Add(-time.Minute)}, &Job{Interval: 5, Last: now.Add(time.Hour)}
+	past, ahead := &report.Job{Interval: 600, Last: now.Add(-time.Minute)}, &report.Job{Interval: 5, Last: now.Add(time.Hour)}
 	p := fake(func(c *Config) {
 		c.Now = func() time.Time { return now }
-		c.Health = func() (Health, map[uint64]MemberHealth) {
-			return Health{Voters: 2, Live: 2, Unknown: 1}, map[uint64]MemberHealth{
-				1: {Role: "voter", State: "healthy", Scrub: past, Backup: &Job{}},
+		c.Health = func() (report.Health, map[uint64]report.MemberHealth) {
+			return report.Health{Voters: 2, Live: 2, Unknown: 1}, map[uint64]report.MemberHealth{
+				1: {Role: "voter", State: "healthy", Scrub: past, Backup: &report.Job{}},
 				2: {Role: "standby", State: "fenced", Mismatch: true, Backup: ahead},
 				3: {Role: "voter", State: "unknown"},
 			}

@@ -5,8 +5,7 @@ import (
 	"time"
 
 	"sluice/internal/steps"
-	"sluice/server/diagnosis/advice"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 )
@@ -16,7 +15,7 @@ func TestMeanRequestCoversTheWindowAndNoLocks(t *testing.T) {
 		p := fake(nil)
 		put := p.cfg.Metrics.RPC("unary", "etcdserverpb.KV", "Put").Took
 		put.Add(time.Second)
-		p.sampler.sample()
+		p.ring.Sample()
 		wait.Advance(longWindow)
 		put.Add(2 * time.Millisecond)
 		p.cfg.Metrics.RPC("unary", "etcdserverpb.KV", "Range").Took.Add(4 * time.Millisecond)
@@ -25,36 +24,21 @@ func TestMeanRequestCoversTheWindowAndNoLocks(t *testing.T) {
 		if r := c.MeanRequest; r == nil || r.Count != 2 || round(r.Micros) != 3000 {
 			t.Errorf("the mean request is %+v, want 2 of 3 ms", r)
 		}
-		if counts := c.Members[0].Figures.Latencies; buckets(counts).total() != 3 || counts[11] != 1 {
+		if counts := c.Members[0].Figures.Latencies; counts.Total() != 3 || counts[11] != 1 {
 			t.Errorf("the latencies since the start are %v", counts)
 		}
 	})
 }
 
-func TestMeanRequestLeavesOutOldFigures(t *testing.T) {
-	c := Cluster{Members: []Member{
-		{Name: "m1", Reach: Live, Figures: &Figures{Load: &steps.Load{Count: 1, Seconds: 1}}},
-		{Name: "m2", Reach: Late, Figures: &Figures{Load: &steps.Load{Count: 1, Seconds: 9}}},
-		{Name: "m3", Reach: Foreign},
-	}}
-	if r := c.meanRequest(); r.Count != 1 || r.Micros != 1e6 {
-		t.Errorf("the mean request is %+v", r)
+func TestMeanRequestLeavesOutOldFiguresAndTheHeadlineIsOneSentence(t *testing.T) {
+	figures := func(seconds float64) *report.Figures {
+		return &report.Figures{Writes: 5, Load: &steps.Load{Count: 1, Seconds: seconds}}
 	}
-}
-
-func TestHeadlineIsOneSentence(t *testing.T) {
-	const load = "1.5k writes and 2 reads per second."
-	disk := &advice.Advice{Bottleneck: advice.Disk, Headline: "The disk of m1 is the limit."}
-	idle := &advice.Advice{Bottleneck: advice.Idle, Summary: "No."}
-	clients := &advice.Advice{Bottleneck: advice.Clients, Summary: "No."}
-	for want, c := range map[string]Cluster{
-		"The disk of m1 is the limit.": {Advice: disk, Summary: load},
-		load:                           {Advice: clients, Summary: load + " Calls in the last 60 s: 9."},
-		"The cluster is idle.":         {Advice: idle, Summary: "The cluster is idle."},
-		"":                             {Advice: disk, Findings: []findings.Finding{{Text: "There is no leader."}}},
-	} {
-		if got := c.headline(); got != want {
-			t.Errorf("the headline is %q, want %q", got, want)
-		}
+	c := &report.Cluster{Leader: "1", Members: []report.Member{
+		{Name: "m1", Reach: report.Live, Figures: figures(1)}, {Name: "m2", Reach: report.Foreign, Figures: figures(9)},
+	}}
+	fake(nil).assess(report.Report{Cluster: c})
+	if r := c.MeanRequest; r.Count != 1 || r.Micros != 1e6 || c.Headline != "5 writes and 0 reads per second." {
+		t.Errorf("the mean request is %+v, and the headline %q", r, c.Headline)
 	}
 }

@@ -3,43 +3,26 @@ package statuspage
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"sluice/internal/calls"
 	"sluice/internal/condition"
 	"sluice/internal/event"
-	"sluice/internal/iolock"
+	"sluice/internal/loads"
+	"sluice/internal/steps"
+	"sluice/internal/text"
 	"sluice/runtime/settings"
-	"sluice/server/diagnosis/advice"
-	"sluice/server/diagnosis/findings"
-	"sluice/server/internal/loads"
-	"sluice/server/internal/memory"
+	"sluice/server/diagnosis/counters"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/privilege/hide"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
-)
-
-const (
-	// askMax is how long another member may take to tell its figures.
-	askMax = 600 * time.Millisecond
-	// reportAskMax is the same for sluice tune, which must reach an overloaded member too.
-	reportAskMax = 3 * time.Second
-	// freshMax is how old the answers of others may be for who asks next.
-	freshMax = 250 * time.Millisecond
-	// lateMax is the age from which old figures of a member that does not answer stand for nothing any more.
-	lateMax = 30 * time.Second
-	// answerBytesMax bounds the figures of another member.
-	answerBytesMax = 1 << 20
-	// slowMax and clientsMax bound the lists of a member.
-	slowMax    = 20
-	clientsMax = 10
 )
 
 // ErrForeign is returned by Config.Ask for a member that is none of Sluice's.
@@ -56,25 +39,7 @@ type Known struct {
 	Failure, Error              string
 }
 
-// State is what a member tells of itself beside its meters.
-type State struct {
-	Raft    Raft
-	Store   Store
-	Memory  *memory.Usage
-	Alarms  []string
-	Stalled string
-	Clients []Client
-	Slow    []tracing.Record
-
-	AlarmMembers    []findings.Alarm // Alarms with their members
-	CompactRevision int64
-	AutoCompaction  bool   // this member compacts while it leads
-	LowVolume       string // describes a volume that is down to its reserve
-
-	Features *findings.Features // the caller takes ownership
-}
-
-// Config of a Pipeline; Allowed, Now and the fields after it are optional. Functions may be called by any goroutine.
+// Config of a Pipeline. The fields from Allowed on are optional. Functions may be called by any goroutine.
 type Config struct {
 	Metrics *metrics.Metrics
 	Version string
@@ -84,33 +49,36 @@ type Config struct {
 	Members func() []Known
 	// Standing is the leader that this member knows, 0 for none, and its term.
 	Standing func() (leader, term uint64)
-	State    func(clients, slow int) State
+	// State returns new figures with what the counters lack, such as the state of Raft and of the store.
+	State func() *report.Figures
 	// Ask has another member answer what its Pipeline.ServePeer gives. ErrForeign: it never will.
 	Ask func(ctx context.Context, id uint64, request []byte) ([]byte, error)
+
 	// Allowed refuses who may not see the figures: token is what the Authorization header has, "" without one. nil
 	// allows all.
-	Allowed func(ctx context.Context, token string) error
-	Now     func() time.Time // nil is time.Now
-
-	Build    string                  // see Figures.Build
-	Settings *settings.Registry      // without it, no setting is recommended
-	Instance func() string           // see Tuning.Instance
-	Ceilings func() map[string]int64 // see Tuning.Ceilings
+	Allowed  func(ctx context.Context, token string) error
+	Now      func() time.Time   // nil is time.Now
+	Build    string             // see report.Figures
+	Settings *settings.Registry // without it, no setting is recommended
+	Instance string             // see report.Tuning
+	Ceilings map[string]int64   // likewise
 	// TuneFlags returns the flags with which sluice tune reaches this member, for the advice's command.
 	TuneFlags func() []string
-	Reaches   func(*Tuning) bool // whether those flags also reach another member; nil if they reach all
-	Process   func() Process
-	// Health returns the health of the cluster, and of its members by ID. Job.Age is filled in afterwards.
-	Health func() (Health, map[uint64]MemberHealth)
-	// Conditions has those of the member's components. It may be nil.
+	Reaches   func(*report.Tuning) bool // whether those flags also reach another member; nil if they reach all
+	// Health returns the health of the cluster, and of its members by ID.
+	Health func() (report.Health, map[uint64]report.MemberHealth)
+	// Conditions has those of the member's components.
 	Conditions *condition.Set
-	// Tracer has the record of the clients' calls. Without it, the advice sees only the mean times of unary calls.
-	Tracer *tracing.Tracer
+	// Tracer has the record of the clients' calls.
+	Tracer   *tracing.Tracer
+	Database func() counters.Reading
+	Process  func() report.Process
+	Clients  *loads.Tracker
+	// LimitingRule returns the subject of the admission rule that limits a client, or "".
+	LimitingRule func(loads.Standout) string
+	Events       *event.Log // a Look needs it
 	// Restarted says that the member has run before this process.
 	Restarted bool
-	// Rates and Events are for Interval.
-	Rates  func(window time.Duration) loads.Report
-	Events *event.Log
 	// Queries serve TopPath and IncidentsPath, under the rules of JSONPath.
 	Queries map[string]http.Handler
 }
@@ -118,195 +86,121 @@ type Config struct {
 // Pipeline is the page of one member. New makes it, Run keeps its readings.
 type Pipeline struct {
 	// Fixed at New.
-	cfg       Config
-	started   time.Time
-	page      func() page // built on first use
-	sampler   sampler
-	history   history
-	growth    growth
-	pressure  pressure
-	spanLoss  spanLoss
-	elections elections
+	cfg     Config
+	started time.Time
+	page    func() page // built on first use
+	ring    *counters.Ring
+
+	// Run writes these, and requests read them.
+	symptoms  atomic.Uint32
+	losses    atomic.Pointer[[]time.Time] // the last few of a leader
+	spansLost atomic.Pointer[time.Time]   // when the collector last failed to take spans
+
+	trendMu sync.Mutex // guards trend: Run and requests both observe
+	trend   counters.Trend
 
 	forPage, forTune, forHistory peers
 }
 
-// peers holds the other members' newest responses.
-type peers struct {
-	timeout time.Duration // of a round of requests
-	ageMax  time.Duration // up to which a round's responses are reused
-
-	mu    iolock.Mutex // guards below; held during a round, so that concurrent callers share it
-	heard map[uint64]*answer
-	asked time.Time
-}
-
-// peerRequest is what ServePeer receives. Older members send none, and ignore it.
-type peerRequest struct {
-	Keys   bool    `json:"keys,omitempty"`     // the Tuning names keys
-	Window float64 `json:"window_s,omitempty"` // of Tuning.Interval; 0 for none
-}
-
-// peerResponse is what ServePeer sends. Older members send no Tuning.
-type peerResponse struct {
-	Figures
-	Tuning *Tuning `json:"tuning,omitempty"`
-}
-
-// answer is the newest figures of another member.
-type answer struct {
-	figures *peerResponse // nil before the first answer
-	at      time.Time
-	failed  error // of the last question; nil for an answer
-}
-
-// New makes the page. The page's files are part of the program: they always are as they should be.
+// New makes the page.
 func New(cfg Config) *Pipeline {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+	if cfg.Database == nil {
+		cfg.Database = func() counters.Reading { return counters.Reading{} }
+	}
+	if cfg.Process == nil {
+		cfg.Process = func() report.Process { return report.Process{} }
+	}
+	cfg.Clients = cmp.Or(cfg.Clients, loads.NewTracker())
 	p := &Pipeline{
 		cfg: cfg, started: cfg.Now(), page: sync.OnceValue(newPage),
 		forPage: peers{timeout: askMax, ageMax: freshMax}, forTune: peers{timeout: reportAskMax},
 		forHistory: peers{timeout: reportAskMax},
-		sampler:    sampler{metrics: cfg.Metrics, tracer: cfg.Tracer, now: cfg.Now},
-		history:    history{metrics: cfg.Metrics, tracer: cfg.Tracer, cpu: tracing.NewCPUMeter()},
 	}
-	p.history.uptime = func() time.Duration { return cfg.Now().Sub(p.started) }
-	p.history.records = []calls.Record{cfg.Tracer.Calls().Record} // calls can fail before Run begins
+	p.ring = counters.NewRing(cfg.Metrics, cfg.Tracer, p.uptime)
 	if cfg.Conditions != nil {
 		cfg.Metrics.Registry().MustRegister(gauge{p})
 	}
 	return p
 }
 
-// Run keeps the readings that rates are made of, until ctx ends. Without it there are none.
-func (p *Pipeline) Run(ctx context.Context) {
-	p.sampler.run(ctx, func() {
-		p.history.sample()
-		p.sampleCapacity()
-		p.samplePressure()
-		p.sampleSpanLoss()
-		p.sampleElections()
-	})
+func (p *Pipeline) uptime() time.Duration { return p.cfg.Now().Sub(p.started) }
+
+func (p *Pipeline) name() string {
+	for _, k := range p.cfg.Members() {
+		if k.ID == p.cfg.Self {
+			return k.Name
+		}
+	}
+	return ""
 }
 
 // Figures are those of this member now.
-func (p *Pipeline) Figures() *Figures {
-	f := p.measure()
-	f.Conditions, f.Notices = p.conditions(f)
-	if f.Features != nil {
-		for i := range f.Features.Quotas {
-			f.Features.Quotas[i].Prefix = ""
-		}
-	}
-	return f
-}
-
-// figuresWithKeys also names keys, in the quotas and the conditions. They must not reach a metrics URL.
-func (p *Pipeline) figuresWithKeys() *Figures {
-	f := p.measure()
-	f.Conditions, f.Notices = p.conditions(f)
-	for i, c := range f.Conditions {
-		f.Conditions[i] = findings.Finding(condition.Condition(c).Reveal())
-	}
-	return f
-}
-
-// measure returns the figures without the conditions.
-func (p *Pipeline) measure() *Figures {
-	st := p.cfg.State(clientsMax, slowMax)
-	f := &Figures{
-		Version: p.cfg.Version, Up: round(p.cfg.Now().Sub(p.started).Seconds()), Raft: st.Raft, Store: st.Store,
-		Alarms: st.Alarms, Stalled: st.Stalled, Clients: st.Clients, Slow: p.linked(st.Slow), Watch: p.watch(),
-	}
-	f.Memory, f.Build, f.AlarmMembers, f.Capacity = st.Memory, p.cfg.Build, st.AlarmMembers, p.capacity(st)
-	f.Features = st.Features
-	f.Raft.Backlog = metrics.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
-	p.sampler.meters(f)
-	if p.cfg.Settings != nil {
-		for i := range f.Gates {
-			f.Gates[i].Limit, _ = p.cfg.Settings.Get(f.Gates[i].Name)
-		}
-	}
-	return f
-}
-
-// watch reads the gauges of the watchers.
-func (p *Pipeline) watch() Watch {
-	m := p.cfg.Metrics
-	w := Watch{Streams: int(metrics.Value(m.WatchStreams)), Pending: int(metrics.Value(m.PendingEvents))}
-	for _, class := range []string{"live", "future", "scanning", "blocked", "compacted"} {
-		c := WatcherClass{Class: class, Watchers: int(metrics.Value(m.Own.WatchersBy.WithLabelValues(class)))}
-		if class == "scanning" || class == "blocked" {
-			c.Lag = int64(metrics.Value(m.Own.WatchLag.WithLabelValues(class)))
-		}
-		w.Classes = append(w.Classes, c)
-	}
-	return w
-}
-
-// ServePeer answers another member with this one's figures.
-func (p *Pipeline) ServePeer(w http.ResponseWriter, r *http.Request) {
-	var request peerRequest
-	_ = json.NewDecoder(r.Body).Decode(&request) // without one, the defaults apply
-	writeJSON(w, peerResponse{*p.Figures(), p.tuning(request)})
-}
+func (p *Pipeline) Figures() *report.Figures { return p.figures(p.ring.Latest(), false) }
 
 // Cluster are the figures of all members. It asks the others, and returns after askMax at the latest: who has not
 // answered by then is shown by what it has told last.
-func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
-	return p.report(ctx, &p.forPage, false).Cluster
+func (p *Pipeline) Cluster(ctx context.Context) *report.Cluster {
+	// The responses are for all who wait for them, not only for the first who came.
+	return p.assess(p.gather(context.WithoutCancel(ctx), &p.forPage, Question{}).WithoutKeys()).Cluster
 }
 
 // Report is like Cluster, but waits longer for the other members and never reuses their earlier responses. It also
-// names keys, in the advice and in this member's quotas and conditions, unless ctx belongs to a request that may not see them.
-func (p *Pipeline) Report(ctx context.Context) Report {
-	return p.report(ctx, &p.forTune, !hide.Keys(ctx))
+// names keys, in the advice and in this member's quotas and conditions, unless ctx belongs to a request that may not
+// see them.
+func (p *Pipeline) Report(ctx context.Context) report.Report {
+	r := p.gather(context.WithoutCancel(ctx), &p.forTune, Question{Keys: !hide.Keys(ctx)})
+	if hide.Keys(ctx) { // a concurrent caller may have asked for keys
+		r = r.WithoutKeys()
+	}
+	return p.assess(r)
 }
 
-// outline returns the cluster without its members.
-func (p *Pipeline) outline() *Cluster {
-	leader, term := p.cfg.Standing()
-	c := &Cluster{At: p.cfg.Now(), ID: hex(p.cfg.Cluster), Self: hex(p.cfg.Self), Term: term}
-	if leader != 0 {
-		c.Leader = hex(leader)
-	}
-	return c
-}
-
-func (k Known) member(reach Reach) Member {
-	return Member{
-		ID: hex(k.ID), Name: k.Name, Learner: k.Learner, Reach: reach,
-		Version: k.Version, PeerURL: k.PeerURL, ClientURL: k.ClientURL, Failure: k.Failure, Error: k.Error,
-	}
-}
-
-func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Report {
-	known, request := p.cfg.Members(), peerRequest{Keys: withKeys}
-	// The responses are for all who wait for them, not only for the first who came.
-	p.ask(context.WithoutCancel(ctx), known, others, request)
-	var r Report
-	if withKeys {
-		r = p.gather(known, others, p.figuresWithKeys(), request)
-	} else { // a concurrent caller may have asked for keys
-		r = p.gather(known, others, p.Figures(), request).withoutKeys()
-	}
-	p.assess(r)
+// Look returns a report of the minute that q names, for the history. Its Tuning names keys, and its Cluster names none.
+func (p *Pipeline) Look(ctx context.Context, q Question) report.Report {
+	p.cfg.Metrics.Own.HistoryLooks.Inc()
+	q.Keys = true
+	r := p.gather(ctx, &p.forHistory, q)
+	p.assess(r.WithoutKeys())
 	return r
 }
 
-// gather puts this member's figures together with the others' latest responses.
-func (p *Pipeline) gather(known []Known, others *peers, own *Figures, request peerRequest) Report {
-	c := p.outline()
-	r := Report{Cluster: c, Tuning: map[string]*Tuning{hex(p.cfg.Self): p.tuning(request)}}
+// Advice returns the advice of a report, with commands.
+func (p *Pipeline) Advice(r report.Report) report.Advice {
+	reaches := func(t *report.Tuning) bool { return p.cfg.Reaches == nil || p.cfg.Reaches(t) }
+	return r.WithCommands(rules.Advise(r, report.Report{}), p.tuneFlags(), reaches)
+}
+
+func (p *Pipeline) tuneFlags() []string {
+	if p.cfg.TuneFlags == nil {
+		return nil
+	}
+	return p.cfg.TuneFlags()
+}
+
+// gather asks the other members, and puts their responses together with this member's figures.
+func (p *Pipeline) gather(ctx context.Context, others *peers, q Question) report.Report {
+	known, asked := p.cfg.Members(), p.cfg.Now()
+	p.ask(ctx, known, others, q)
+	if waited := p.cfg.Now().Sub(asked); q.Began > 0 {
+		q.Began += waited
+		if q.Ended > 0 {
+			q.Ended += waited
+		}
+	}
+	latest := p.ring.Latest()
+	r := report.Report{
+		Cluster: p.outline(known, p.figures(latest, q.Keys && q.Began == 0)),
+		Tuning:  map[string]*report.Tuning{text.Hex(p.cfg.Self): p.tuning(q, latest)},
+	}
 	for _, k := range known {
-		m := k.member(Live)
-		at := len(c.Members)
-		if k.ID == p.cfg.Self {
-			m.Figures, at = own, 0
-		} else if t := p.told(k.ID, &m, others); t != nil {
-			r.Tuning[m.ID] = t
+		m := r.Cluster.Member(text.Hex(k.ID))
+		if k.ID != p.cfg.Self {
+			if t := p.told(k.ID, m, others); t != nil {
+				r.Tuning[m.ID] = t
+			}
 		}
 		if t := r.Tuning[m.ID]; t != nil {
 			for _, name := range slices.Sorted(maps.Keys(t.Settings)) {
@@ -314,115 +208,64 @@ func (p *Pipeline) gather(known []Known, others *peers, own *Figures, request pe
 			}
 		}
 		if m.Figures != nil {
-			m.Version = cmp.Or(m.Figures.Build, VersionPrefix+m.Figures.Version)
-			c.Notices = append(c.Notices, m.Figures.Notices...)
+			m.Version = cmp.Or(m.Figures.Build, report.VersionPrefix+m.Figures.Version)
+			r.Cluster.Notices = append(r.Cluster.Notices, m.Figures.Notices...)
 		}
-		c.Members = slices.Insert(c.Members, at, m)
 	}
-	p.addHealth(c)
 	return r
 }
 
-// assess completes r.Cluster with the findings and the advice.
-func (p *Pipeline) assess(r Report) {
+// outline returns the cluster as this member knows it without asking. Of the others, as of etcd members, it has only
+// the connection and the announced health.
+func (p *Pipeline) outline(known []Known, own *report.Figures) *report.Cluster {
+	leader, term := p.cfg.Standing()
+	c := &report.Cluster{At: p.cfg.Now(), ID: text.Hex(p.cfg.Cluster), Self: text.Hex(p.cfg.Self), Term: term}
+	if leader != 0 {
+		c.Leader = text.Hex(leader)
+	}
+	var health map[uint64]report.MemberHealth
+	if p.cfg.Health != nil {
+		c.Health = new(report.Health)
+		*c.Health, health = p.cfg.Health()
+	}
+	for _, k := range known {
+		m := report.Member{
+			ID: text.Hex(k.ID), Name: k.Name, Learner: k.Learner, Reach: report.Foreign,
+			Version: k.Version, PeerURL: k.PeerURL, ClientURL: k.ClientURL, Failure: k.Failure, Error: k.Error,
+		}
+		if h, has := health[k.ID]; has {
+			h.Scrub, h.Backup = h.Scrub.Aged(c.At), h.Backup.Aged(c.At)
+			m.Health = &h
+		}
+		at := len(c.Members)
+		if k.ID == p.cfg.Self {
+			m.Reach, m.Figures, at = report.Live, own, 0
+		}
+		c.Members = slices.Insert(c.Members, at, m)
+	}
+	return c
+}
+
+// assess completes r.Cluster with the findings and the advice, and returns r.
+func (p *Pipeline) assess(r report.Report) report.Report {
 	c := r.Cluster
 	if p.cfg.Tracer != nil {
-		members := r.members(Report{})
-		c.Calls = new(Calls)
-		c.Calls.Record, c.Calls.Text = advice.Experience(members)
-		c.Calls.Restarted = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Restarted > 0 })
-		c.Calls.Partial = slices.ContainsFunc(members, func(m advice.Member) bool { return m.Calls == nil })
+		c.Calls = rules.Calls(r)
 	}
-	c.Findings, c.Summary = c.Assess()
-	c.Advice, c.TuneCommand = new(p.pageAdvice(r)), advice.Command(p.tuneFlags())
-	c.Headline, c.MeanRequest = c.headline(), c.meanRequest()
-}
-
-// told fills in what is known of another member, and returns its Tuning if that is current.
-func (p *Pipeline) told(id uint64, m *Member, others *peers) *Tuning {
-	others.mu.Lock()
-	defer others.mu.Unlock()
-	a := others.heard[id]
-	if a == nil { // it became a member after the others were asked
-		m.Reach, m.Why = Silent, "not asked yet"
-		return nil
-	}
-	age := p.cfg.Now().Sub(a.at)
-	switch {
-	case errors.Is(a.failed, ErrForeign) && m.Failure == "":
-		m.Reach, m.Why = Foreign, "not a Sluice member"
-	case a.failed == nil:
-		m.Figures, m.Age = &a.figures.Figures, age.Milliseconds()
-		return a.figures.Tuning
-	case a.figures != nil && age < lateMax:
-		m.Reach, m.Why, m.Figures, m.Age = Late, m.reason(a.failed), &a.figures.Figures, age.Milliseconds()
-	default:
-		m.Reach, m.Why = Silent, m.reason(a.failed)
-	}
-	return nil
-}
-
-// reason says in a few words why a request to the member has failed with err.
-func (m *Member) reason(err error) string {
-	switch {
-	case m.Failure != "":
-		return m.Failure
-	case errors.Is(err, context.DeadlineExceeded):
-		return "no answer"
-	}
-	return "not reachable"
-}
-
-// ask asks all others at once, unless that was just done.
-func (p *Pipeline) ask(ctx context.Context, known []Known, others *peers, request peerRequest) {
-	others.mu.Lock()
-	defer others.mu.Unlock()
-	if p.cfg.Now().Sub(others.asked) < others.ageMax {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, others.timeout)
-	defer cancel()
-	heard := make(map[uint64]*answer, len(known))
-	var asking sync.WaitGroup
-	for _, k := range known {
-		if k.ID == p.cfg.Self {
-			continue
-		}
-		a := others.heard[k.ID]
-		if a == nil {
-			a = &answer{}
-		}
-		heard[k.ID] = a
-		asking.Go(func() { a.take(p.askOne(ctx, k.ID, request)) })
-	}
-	asking.Wait()
-	others.heard, others.asked = heard, p.cfg.Now()
-	for _, a := range heard {
-		if a.failed == nil {
-			a.at = others.asked
+	c.Findings = rules.Findings(c)
+	c.Advice, c.TuneCommand = new(p.Advice(r)), report.TuneCommand(p.tuneFlags())
+	if len(c.Findings) == 0 {
+		c.Summary, c.Headline = rules.Summary(c), c.Advice.Headline
+		if c.Advice.AllClear() {
+			c.Headline = report.FirstSentence(c.Summary)
 		}
 	}
-}
-
-func (a *answer) take(f *peerResponse, err error) {
-	a.failed = err
-	if err == nil {
-		a.figures = f
+	byMember := map[string]steps.Load{}
+	for _, m := range c.Members {
+		if f := m.Current(); f != nil && f.Load != nil {
+			byMember[m.Title()] = *f.Load
+		}
 	}
-}
-
-func (p *Pipeline) askOne(ctx context.Context, id uint64, request peerRequest) (*peerResponse, error) {
-	body, _ := json.Marshal(request) // a bool and a number
-	body, err := p.cfg.Ask(ctx, id, body)
-	if err != nil {
-		return nil, err
-	}
-	if len(body) > answerBytesMax {
-		return nil, fmt.Errorf("statistics of member %x are too large: %d bytes", id, len(body))
-	}
-	f := &peerResponse{}
-	if err := json.Unmarshal(body, f); err != nil {
-		return nil, fmt.Errorf("decode the statistics of member %x: %w", id, err)
-	}
-	return f, nil
+	c.MeanRequest = steps.Mean(byMember)
+	return r
 }

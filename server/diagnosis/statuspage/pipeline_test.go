@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"sluice/mailbox"
+	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 	"sluice/tracing"
@@ -33,9 +34,9 @@ func fake(change func(*Config)) *Pipeline {
 			return []Known{{ID: 3, Name: "a"}, {ID: 1, Name: "b"}, {ID: 2, Name: "c", Learner: true}}
 		},
 		Standing: func() (leader, term uint64) { return 3, 7 },
-		State:    func(int, int) State { return State{Raft: Raft{State: "follower", Term: 7}} },
+		State:    func() *report.Figures { return &report.Figures{Raft: report.Raft{State: "follower", Term: 7}} },
 		Ask: func(context.Context, uint64, []byte) ([]byte, error) {
-			return json.Marshal(Figures{Version: "0.1", Reads: 5})
+			return json.Marshal(report.Figures{Version: "0.1", Reads: 5})
 		},
 	}
 	if change != nil {
@@ -112,26 +113,6 @@ func TestWindows(t *testing.T) {
 	})
 }
 
-// Percentiles lie within the bucket that has them.
-func TestQuantiles(t *testing.T) {
-	b := make(buckets, metrics.Buckets)
-	if b.quantile(0.5) != 0 || b.worst() != 0 {
-		t.Error("nothing was measured, and it took some time")
-	}
-	b[0], b[4], b[10] = 50, 49, 1 // below 1us, 8 to 16us, 512 to 1024us
-	for _, c := range []struct{ q, low, high float64 }{{0.25, 0, 1}, {0.5, 0, 1}, {0.75, 8, 16}, {0.99, 8, 16}, {0.999, 512, 1024}, {1, 512, 1024}} {
-		if got := b.quantile(c.q); got < c.low || got > c.high {
-			t.Errorf("quantile %g is %g, want %g to %g", c.q, got, c.low, c.high)
-		}
-	}
-	if b.worst() != 1024 {
-		t.Errorf("worst %g", b.worst())
-	}
-	if got := b.since(buckets{10, 0, 0, 0, 60}); got[0] != 40 || got[4] != 49 {
-		t.Errorf("since %v: a meter that began anew counts from 0", got[:5])
-	}
-}
-
 // A member that does not answer is shown by what it told last, then by nothing; one of another kind as such. Nobody
 // waits for longer than askMax, and who asks at the same time asks the members once.
 func TestMembersThatDoNotAnswer(t *testing.T) {
@@ -151,7 +132,7 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 				return answer(ctx, id, nil)
 			}
 		})
-		look := func(reach Reach, figures bool) Member {
+		look := func(reach report.Reach, figures bool) report.Member {
 			t.Helper()
 			began := time.Now()
 			c := p.Cluster(t.Context())
@@ -161,7 +142,7 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 			if c.Members[0].Name != "b" || c.Leader != "3" || c.Term != 7 {
 				t.Errorf("this member is not the first of %+v", c)
 			}
-			if m := c.Members[2]; m.Reach != Foreign || m.Figures != nil || !m.Learner {
+			if m := c.Members[2]; m.Reach != report.Foreign || m.Figures != nil || !m.Learner {
 				t.Errorf("the one of another kind is %+v", m)
 			}
 			m := c.Members[1]
@@ -170,21 +151,21 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 			}
 			return m
 		}
-		look(Live, true)
-		look(Live, true)
+		look(report.Live, true)
+		look(report.Live, true)
 		if asked != 1 {
 			t.Errorf("asked %d times at once", asked)
 		}
 		hang = true
 		wait.Advance(time.Second)
-		if m := look(Late, true); m.Age < 1000 || m.Age > 2000 || m.Why != "no answer" {
+		if m := look(report.Late, true); m.Age < 1000 || m.Age > 2000 || m.Why != "no answer" {
 			t.Errorf("late: %+v", m)
 		}
 		wait.Advance(lateMax)
-		look(Silent, false)
+		look(report.Silent, false)
 		hang = false
 		wait.Advance(time.Second)
-		look(Live, true)
+		look(report.Live, true)
 	})
 }
 
@@ -194,7 +175,7 @@ func TestBadAnswers(t *testing.T) {
 		p := fake(func(c *Config) {
 			c.Ask = func(context.Context, uint64, []byte) ([]byte, error) { return []byte(body), nil }
 		})
-		if m := p.Cluster(t.Context()).Members[1]; m.Reach != Silent || m.Figures != nil {
+		if m := p.Cluster(t.Context()).Members[1]; m.Reach != report.Silent || m.Figures != nil {
 			t.Errorf("%.10q is taken for figures: %+v", body, m)
 		}
 	}
@@ -321,5 +302,5 @@ func TestFiguresHoldNoData(t *testing.T) {
 			}
 		}
 	}
-	walk(reflect.TypeFor[Cluster]())
+	walk(reflect.TypeFor[report.Cluster]())
 }

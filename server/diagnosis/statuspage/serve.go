@@ -7,12 +7,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"sluice/internal/httpmethod"
 	"sluice/runtime/settings"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/diagnosis/runbooks"
 	"sluice/server/internal/browser"
 	"sluice/server/internal/privilege/hide"
@@ -47,8 +46,8 @@ type page struct {
 // run nor loaded, from wherever it comes.
 func newPage() page {
 	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g, QUOTA_WARN = %g;\n",
-		findings.SlowAbove.Microseconds(), findings.StuckAbove.Microseconds(), findings.TinyMailbox,
-		findings.FullMailboxShare, findings.QuotaWarn)
+		rules.SlowAbove.Microseconds(), rules.StuckAbove.Microseconds(), rules.TinyMailbox,
+		rules.FullMailboxShare, rules.QuotaWarn)
 	script := joinScripts("words") + thresholds + settingDefaults() + joinScripts("fetch", "login", "levels", "findings",
 		"capacity", "map", "steps", "chart", "history", "minute", "table", "settings", "lists", "top", "advice", "memory",
 		"health", "usage", "quotas", "views", "page")
@@ -169,5 +168,3 @@ func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(text) // who has left needs no answer
 }
-
-func hex(id uint64) string { return strconv.FormatUint(id, 16) }

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"sluice/internal/loads"
 	"sluice/server/diagnosis/statuspage"
-	"sluice/server/internal/loads"
 	"sluice/server/internal/privilege/hide"
 )
 

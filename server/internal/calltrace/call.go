@@ -60,9 +60,8 @@ func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err er
 			trip.Deadline = trip.Ended + int64(time.Until(deadline))
 		}
 	}
-	if c := clientconn.FromContext(ctx); c != nil {
-		trip.Client = c.Remote()
-	}
+	origin := clientconn.OriginOf(ctx)
+	trip.Client, trip.Certificate = origin.Address, origin.Certificate
 	tracer.Finish(trip)
 	if trip.Context.Trace != [16]byte{} {
 		audit.From(ctx).SetTrace(trip.Context.Trace)

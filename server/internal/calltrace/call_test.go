@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/stages/wire"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 	"sluice/tracing"
@@ -135,18 +134,6 @@ func TestLongKeysAreShortened(t *testing.T) {
 	for key, want := range map[string]string{"": "", long: long, long + "k": long + "..."} {
 		if got := Key("key", []byte(key)).Text; got != want {
 			t.Errorf("a key of %d bytes is shown with %d", len(key), len(got))
-		}
-	}
-}
-
-func TestTheKeyThatGuardsATransactionIsNotItsRange(t *testing.T) {
-	guard, from, to := wire.Compare{Key: []byte("/lock")}, []byte("/a/"), []byte("/a0")
-	for _, r := range []wire.TxnRequest{
-		{Compare: []wire.Compare{guard, {Key: from, RangeEnd: to}}},
-		{Compare: []wire.Compare{guard}, Failure: []wire.RequestOp{{Range: &wire.RangeRequest{Key: from, RangeEnd: to}}}},
-	} {
-		if got := Txn(&r, true).RangeKey; got != "/a/" {
-			t.Errorf("%+v: got %q", r, got)
 		}
 	}
 }

@@ -102,36 +102,12 @@ func Txn(r *wire.TxnRequest, readOnly bool) tracing.Operation {
 			kind = "txn"
 		}
 	}
-	return tracing.Operation{Name: "txn", RangeKey: Key("", rangeKey(r)).Text, Attrs: []tracing.Attr{
+	return tracing.Operation{Name: "txn", Attrs: []tracing.Attr{
 		Key("compare_first_key", compared), Key("success_first_key", first),
 		{Key: "success_first_type", Text: kind, Form: tracing.Words}, {Key: "success_first_lease", Number: lease},
 		{Key: "compare_len", Number: int64(len(r.Compare))}, {Key: "success_len", Number: int64(len(r.Success))},
 		{Key: "failure_len", Number: int64(len(r.Failure))}, boolean("read_only", readOnly),
 	}}
-}
-
-// rangeKey returns the start of the first key range that a transaction compares, reads or deletes, or nil.
-func rangeKey(r *wire.TxnRequest) []byte {
-	for i := range r.Compare {
-		if c := &r.Compare[i]; len(c.RangeEnd) > 0 {
-			return c.Key
-		}
-	}
-	for _, ops := range [][]wire.RequestOp{r.Success, r.Failure} {
-		for _, op := range ops {
-			switch {
-			case op.Range != nil && len(op.Range.RangeEnd) > 0:
-				return op.Range.Key
-			case op.Delete != nil && len(op.Delete.RangeEnd) > 0:
-				return op.Delete.Key
-			case op.Txn != nil:
-				if key := rangeKey(op.Txn); key != nil {
-					return key
-				}
-			}
-		}
-	}
-	return nil
 }
 
 // Key returns an attribute with a copy of key, which is shortened if it is long.

@@ -16,9 +16,6 @@ type Tracker struct {
 // NewTracker returns a Tracker without connections.
 func NewTracker() *Tracker { return new(Tracker) }
 
-// Host returns the client's IP address, "unix" for a socket, or "local" for an in-process connection.
-func (c *Conn) Host() string { return c.host }
-
 // SetUser records the authenticated user. It allocates only when the user changes.
 func (c *Conn) SetUser(user string) {
 	if c.User() != user {

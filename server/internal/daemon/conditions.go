@@ -11,7 +11,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/server/config"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/daemon/lockout"
@@ -20,7 +20,7 @@ import (
 // reportConditions connects the daemon's own checks to the member's conditions.
 func (d *Daemon) reportConditions() {
 	set := &d.conditions
-	set.Probe("ignored", func() []condition.Condition { return findings.Ignored(d.ignoredSettings()) })
+	set.Probe("ignored", func() []condition.Condition { return rules.Ignored(d.ignoredSettings()) })
 	if err := joining.CheckLatest(d.cfg); err != nil {
 		set.Report("latest", condition.Setting.Warn("{member} could not use its --initial-restore: %v.", err))
 	}
@@ -33,10 +33,10 @@ func (d *Daemon) reportConditions() {
 			"has the --initial-restore of an earlier restore, which lacks the writes since. Restart it with "+
 			"--initial-restore=latest, and without --timeline, --to-revision or --to-time."))
 	}
-	set.Probe("disk", func() []condition.Condition { return findings.Stalled(errorText(d.member.Stalled())) })
-	set.Probe("volume", func() []condition.Condition { return findings.LowVolume(errorText(d.member.LowSpace())) })
+	set.Probe("disk", func() []condition.Condition { return rules.Stalled(errorText(d.member.Stalled())) })
+	set.Probe("volume", func() []condition.Condition { return rules.LowVolume(errorText(d.member.LowSpace())) })
 	set.Probe("peer-url", d.checkPeerURL)
-	set.Probe("credentials", func() []condition.Condition { return findings.Credentials(d.credentialStates()) })
+	set.Probe("credentials", func() []condition.Condition { return rules.Credentials(d.credentialStates()) })
 	set.Probe("open-peer-url", d.checkOpenPeerURL)
 	set.Probe("clock", d.checkClock)
 	set.Probe("telemetry", d.checkTelemetry)
@@ -82,7 +82,7 @@ func (d *Daemon) watchClientFiles() (handshake func(*clientconn.Conn, error), er
 func (d *Daemon) checkTelemetry() []condition.Condition {
 	exportFailing, logDropping := d.telemetryLosses()
 	report, lost := d.traceLoss.Report()
-	return append(findings.Telemetry(exportFailing, logDropping),
+	return append(rules.Telemetry(exportFailing, logDropping),
 		condition.If(lost && !exportFailing, condition.Telemetry.Warn("{member} %s", report))...)
 }
 
@@ -122,16 +122,16 @@ func (d *Daemon) checkPeerCertificates(listener *tls.Config) []condition.Conditi
 
 // checkClock compares this member's clock with those of its connected peers, as of their last probes.
 func (d *Daemon) checkClock() []condition.Condition {
-	var peers []findings.PeerClock
+	var peers []rules.PeerClock
 	members := d.member.Tables().Members.List()
 	for _, link := range d.transport.Status() {
 		for _, m := range members {
 			if m.ID == link.ID && m.Name != "" && !link.Active.IsZero() && link.RoundTrip > 0 {
-				peers = append(peers, findings.PeerClock{Name: m.Name, Ahead: link.ClockDrift, RoundTrip: link.RoundTrip})
+				peers = append(peers, rules.PeerClock{Name: m.Name, Ahead: link.ClockDrift, RoundTrip: link.RoundTrip})
 			}
 		}
 	}
-	return findings.Clock(peers)
+	return rules.Clock(peers)
 }
 
 // verifyChain ignores an expiry, which has a condition of its own.

@@ -21,6 +21,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/event"
+	"sluice/internal/loads"
 	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
@@ -96,6 +97,7 @@ type Daemon struct {
 	quotaRises selfcheck.Rises
 	conditions condition.Set // of the daemon and its member
 
+	loads         *loads.Tracker
 	events        *event.Log
 	incidents     *incidents.History
 	top           http.Handler
@@ -123,7 +125,8 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 	events := new(event.Log)
 	log = events.Tap(log)
 	d := &Daemon{
-		cfg: cfg, log: log, events: events, stopRecording: func() {}, metrics: metrics.New(cfg.Metrics == "extensive"),
+		loads: loads.NewTracker(),
+		cfg:   cfg, log: log, events: events, stopRecording: func() {}, metrics: metrics.New(cfg.Metrics == "extensive"),
 		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},
 		logDropped: logDropped, machine: machine.FromContext(ctx),
 	}
@@ -233,7 +236,6 @@ func (d *Daemon) Serve(ctx context.Context) {
 	ctx, d.cancel = context.WithCancel(ctx)
 	close(d.serving)
 	d.tasks.Go(func() { watchDescriptors(ctx, d.metrics, d.log) })
-	d.tasks.Go(func() { d.pipeline.Run(ctx) })
 	if d.cfg.AutoCompactionRetention > 0 && d.cfg.AutoCompactionMode != config.ModeQuota {
 		m := memberAdapter{d.member}
 		d.tasks.Go(func() {

@@ -3,14 +3,15 @@ package daemon
 import (
 	"time"
 
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/serving"
 	"sluice/tracing/metrics"
 )
 
 // features returns the state of this member's configuration and optional features, including the quotas' prefixes.
-func (d *Daemon) features() *findings.Features {
-	f := &findings.Features{
+func (d *Daemon) features() *report.Features {
+	f := &report.Features{
 		Shared: d.sharedSettings(), PeerURLMismatch: d.peerURLMismatch(), Credentials: d.credentialStates(),
 		Refusing: serving.FactsOf(d.member).Impairment(),
 	}
@@ -22,7 +23,7 @@ func (d *Daemon) features() *findings.Features {
 	}
 	rose := d.quotaRises.Observe(time.Now(), exceeded)
 	for _, q := range quotas {
-		f.Quotas = append(f.Quotas, findings.PrefixQuota{
+		f.Quotas = append(f.Quotas, report.PrefixQuota{
 			Rule: q.Rule, Prefix: q.Prefix, Keys: q.Keys, KeysMax: q.KeysMax, Bytes: q.LiveBytes, BytesMax: q.BytesMax,
 			WarnOnly: q.WarnOnly, Exceeded: !rose[q.Prefix].IsZero(),
 		})
@@ -39,9 +40,9 @@ func (d *Daemon) telemetryLosses() (exportFailing, logDropping bool) {
 	return rose["unexported"].After(rose["exported"]), !rose["unlogged"].IsZero()
 }
 
-func (d *Daemon) credentialStates() (list []findings.Credential) {
+func (d *Daemon) credentialStates() (list []report.Credential) {
 	for _, s := range d.credentials.States() {
-		c := findings.Credential{File: s.File, Subject: s.Subject, Failing: s.Failing, Partial: s.Partial, Until: s.Until}
+		c := report.Credential{File: s.File, Subject: s.Subject, Failing: s.Failing, Partial: s.Partial, Until: s.Until}
 		if !s.Until.IsZero() {
 			c.Left, c.Lifetime = time.Until(s.Until).Round(time.Second).Seconds(), s.Until.Sub(s.From).Seconds()
 		}
@@ -50,9 +51,9 @@ func (d *Daemon) credentialStates() (list []findings.Credential) {
 	return list
 }
 
-func (d *Daemon) ignoredSettings() (list []findings.IgnoredSetting) {
+func (d *Daemon) ignoredSettings() (list []rules.IgnoredSetting) {
 	for _, s := range d.cfg.Ignored {
-		list = append(list, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
+		list = append(list, rules.IgnoredSetting{Source: s.Source, Effect: s.Effect})
 	}
 	return list
 }

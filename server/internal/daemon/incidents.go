@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"path/filepath"
+	"sync"
 
 	"sluice/internal/datadir"
 	"sluice/internal/event"
@@ -38,32 +39,42 @@ func (d *Daemon) newTop() http.Handler {
 	return h
 }
 
+func (d *Daemon) incidentsDir() string {
+	return filepath.Join(d.cfg.DataDir, string(datadir.Member), datadir.Incidents)
+}
+
 func (d *Daemon) newIncidents() *incidents.History {
-	h := incidents.New(filepath.Join(d.cfg.DataDir, string(datadir.Member), datadir.Incidents),
-		d.peersAt(incidentsCall), d.log)
+	h := incidents.New(d.incidentsDir(), d.peersAt(incidentsCall), d.log)
 	d.transport.Handle(incidentsCall, http.HandlerFunc(h.ServePeer))
 	return h
 }
 
-// recordIncidents starts the history. It also runs while the member waits for a quorum.
+// recordIncidents starts the counters' ring and the history. Both also run while the member waits for a quorum.
 func (d *Daemon) recordIncidents(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
+	var running sync.WaitGroup
 	d.stopRecording = func() {
-		d.events.Add(event.New(event.Stop, "{member} is stopping."))
 		cancel()
-		<-done
+		running.Wait()
 	}
-	go func() {
-		defer close(done)
-		d.incidents.Record(ctx, incidents.Member{Page: d.pipeline, Events: d.events, Standing: d.standing})
-	}()
+	running.Go(func() { d.pipeline.Run(ctx) })
+	running.Go(func() {
+		d.incidents.Record(ctx, incidents.Member{Page: d.pipeline, Events: d.events, Standing: d.standing, Stop: d.stopEvent})
+	})
+}
+
+func (d *Daemon) stopEvent() event.Event {
+	if d.member.Err() != nil {
+		return event.New(event.Stop, "{member} cannot go on, and stops. Its log has the reason.")
+	}
+	return event.New(event.Stop, "{member} is stopping.")
 }
 
 func (d *Daemon) standing() incidents.Standing {
 	s := incidents.Standing{
 		Self: d.member.MemberID(), Leader: d.member.Leader(), Term: d.member.Term(),
 		LeaderLosses: metrics.Value(d.metrics.Own.LeaderLosses),
+		Undelivered:  len(d.conditions.From("undelivered")) > 0,
 	}
 	select {
 	case <-d.member.Ready(): // until then, it may be replaying old changes of the membership

@@ -76,7 +76,7 @@ func TestEveryMailboxBelongsToAStageOnThePage(t *testing.T) {
 	_, stages := startWithEveryMetric(t).metrics.Flow()
 	metered := map[string]bool{}
 	for _, stage := range stages {
-		name := stage.Read().Name
+		name := stage.Name()
 		metered[name] = true
 		if !strings.Contains(string(words), `["`+name+`", `) {
 			t.Errorf("add the stage %s to STAGES in %s", name, path)

@@ -9,7 +9,7 @@ import (
 
 	"sluice/internal/text"
 	"sluice/runtime"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/serving"
 	"sluice/server/web"
 	"sluice/stages/apply/mvcc"
@@ -32,14 +32,14 @@ func (m memberAdapter) Alarms() []string {
 }
 
 // alarmMembers returns the raised alarms with their members.
-func (m memberAdapter) alarmMembers() (alarms []findings.Alarm) {
+func (m memberAdapter) alarmMembers() (alarms []report.Alarm) {
 	for _, a := range m.Tables().Alarms {
 		switch a.Alarm {
 		case pb.AlarmType_NONE:
 		case pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT:
-			alarms = append(alarms, findings.Alarm{Type: a.Alarm.String(), Member: text.Hex(a.MemberID)})
+			alarms = append(alarms, report.Alarm{Type: a.Alarm.String(), Member: text.Hex(a.MemberID)})
 		default:
-			alarms = append(alarms, findings.Alarm{Type: "UNKNOWN", Member: text.Hex(a.MemberID)})
+			alarms = append(alarms, report.Alarm{Type: "UNKNOWN", Member: text.Hex(a.MemberID)})
 		}
 	}
 	return alarms

@@ -11,7 +11,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/runtime/settings"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/redact"
 	"sluice/stages/replicate/peer"
@@ -51,7 +51,7 @@ func (d *Daemon) undialled() bool {
 
 // checkPeerURL also gives the command that stores the advertised URLs, if the member listens at them.
 func (d *Daemon) checkPeerURL() []condition.Condition {
-	found := findings.PeerURL(d.peerURLMismatch())
+	found := rules.PeerURL(d.peerURLMismatch())
 	urls := d.peerURLs()
 	stale := urls.Stale() != ""
 	urls.Stored = urls.Advertised.Strings()

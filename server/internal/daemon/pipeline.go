@@ -10,9 +10,15 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"sluice/internal/calls"
+	"sluice/internal/loads"
 	"sluice/internal/text"
+	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/diagnosis/counters"
+	"sluice/server/diagnosis/report"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/internal/redact"
 	"sluice/stages/replicate/peer"
@@ -25,10 +31,11 @@ const pipelineCall = "pipeline"
 func (d *Daemon) newPipeline() *statuspage.Pipeline {
 	p := statuspage.New(statuspage.Config{
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
-		Members: d.knownMembers, State: d.pipelineState, Health: d.pipelineHealth, Build: config.BuildID(),
-		Settings: d.settings, Instance: admin.Instance, TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.process,
+		Members: d.knownMembers, State: d.pipelineState, Database: d.database,
+		Health: d.pipelineHealth, Build: config.BuildID(),
+		Settings: d.settings, Instance: admin.Instance(), TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.process,
 		Conditions: &d.conditions, Tracer: d.tracer, Restarted: d.initialized,
-		Ceilings: func() map[string]int64 { return d.memory.Ceilings },
+		Ceilings: d.memory.Ceilings,
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
 		Ask: func(ctx context.Context, id uint64, request []byte) ([]byte, error) {
 			response, err := d.transport.Call(ctx, id, pipelineCall, request)
@@ -39,7 +46,7 @@ func (d *Daemon) newPipeline() *statuspage.Pipeline {
 			}
 			return response, err
 		},
-		Allowed: d.checkCaller, Rates: d.clients.Rates, Events: d.events,
+		Allowed: d.checkCaller, Clients: d.loads, LimitingRule: d.limitingRule, Events: d.events,
 		Queries: map[string]http.Handler{statuspage.TopPath: d.top, statuspage.IncidentsPath: d.incidents},
 	})
 	d.transport.Handle(pipelineCall, http.HandlerFunc(p.ServePeer))
@@ -81,53 +88,68 @@ func (d *Daemon) knownMembers() []statuspage.Known {
 	return known
 }
 
-// pipelineState returns the part of the page's data that does not come from metrics.
-func (d *Daemon) pipelineState(clients, slow int) statuspage.State {
+// pipelineState returns the figures that do not come from the counters.
+func (d *Daemon) pipelineState() *report.Figures {
+	const slowMax, clientsMax = 20, 10
 	m := memberAdapter{d.member}
-	st := statuspage.State{Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms(), Memory: new(d.memoryUsage())}
-	st.Slow = d.tracer.Slow()
-	st.Slow = st.Slow[:min(len(st.Slow), slow)]
-	st.Raft.Commit, st.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()
-	st.Stalled, st.LowVolume = errorText(d.member.Stalled()), errorText(d.member.LowSpace())
-	st.AlarmMembers, st.Features = m.alarmMembers(), d.features()
+	f := &report.Figures{
+		Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms(), AlarmMembers: m.alarmMembers(),
+		Memory: new(d.memoryUsage()), Slow: d.tracer.Slow(), Stalled: errorText(d.member.Stalled()), Features: d.features(),
+	}
+	f.Slow = f.Slow[:min(len(f.Slow), slowMax)]
+	f.Raft.Commit, f.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()
 	view := d.member.View()
-	st.CompactRevision, st.AutoCompaction = view.KV.CompactRevision(), d.cfg.AutoCompactionRetention > 0 ||
-		d.cfg.AutoCompactionMode == config.ModeQuota
-	st.Store.Revision, st.Store.Keys = view.KV.Revision(), view.KV.Keys()
+	f.Store.Revision, f.Store.Keys = view.KV.Revision(), view.KV.Keys()
 	view.Release()
 	size, inUse, quota := d.member.DBSize()
-	st.Store.Size, st.Store.InUse, st.Store.Quota = size, inUse, max(quota, 0)
-	for _, c := range d.clients.HeaviestClients(clients) {
-		st.Clients = append(st.Clients, statuspage.Client{
+	f.Store.Size, f.Store.InUse, f.Store.Quota = size, inUse, max(quota, 0)
+	for _, c := range d.loads.Clients(clientsMax) {
+		f.Clients = append(f.Clients, report.Client{
 			Host: c.Host, User: c.User, Requests: uint64(c.Requests), Received: uint64(c.Received), Sent: uint64(c.Sent),
 		})
 	}
-	return st
+	return f
+}
+
+func (d *Daemon) database() counters.Reading {
+	size, _, quota := d.member.DBSize()
+	view := d.member.View()
+	defer view.Release()
+	return counters.Reading{
+		Size: size, Quota: max(quota, 0), CompactRevision: view.KV.CompactRevision(), LowVolume: errorText(d.member.LowSpace()),
+		AutoCompaction: d.cfg.AutoCompactionRetention > 0 || d.cfg.AutoCompactionMode == config.ModeQuota,
+	}
+}
+
+func (d *Daemon) limitingRule(client loads.Standout) string {
+	value, _ := d.settings.Get(settings.Rules)
+	list, _ := shares.Parse(value) // the value in force is valid
+	return shares.Limiting(list, calls.Named(client.User, "").User, client.Prefix)
 }
 
 // pipelineHealth returns the health of the cluster and its members.
-func (d *Daemon) pipelineHealth() (statuspage.Health, map[uint64]statuspage.MemberHealth) {
-	h, members := d.member.Health(), map[uint64]statuspage.MemberHealth{}
+func (d *Daemon) pipelineHealth() (report.Health, map[uint64]report.MemberHealth) {
+	h, members := d.member.Health(), map[uint64]report.MemberHealth{}
 	for id, m := range h.Members {
-		out := statuspage.MemberHealth{
+		out := report.MemberHealth{
 			Role: m.Role, State: string(m.State), Mismatch: m.Mismatch, Defragmenting: m.Defragmenting,
 			DefragPostponed: m.DefragPostponed, CompactedEarly: m.CompactedEarly,
 		}
 		if m.Scrub != nil {
-			out.Scrub = &statuspage.Job{Interval: m.Scrub.Interval.Seconds(), Last: m.Scrub.Last}
+			out.Scrub = &report.Job{Interval: m.Scrub.Interval.Seconds(), Last: m.Scrub.Last}
 		}
 		if m.Backup != nil {
-			out.Backup = &statuspage.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last, Error: m.Backup.Error}
+			out.Backup = &report.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last, Error: m.Backup.Error}
 		}
 		if a := m.Archive; a != nil {
-			out.Archive = &statuspage.Archive{
+			out.Archive = &report.Archive{
 				History: a.History, Uploading: a.Uploading, Lag: a.Lag.Seconds(), Error: a.Error,
 				Problem: a.Problem, GapBefore: a.GapBefore, BaseIndex: a.Base, BaseError: a.BaseError,
 			}
 		}
 		members[id] = out
 	}
-	return statuspage.Health{
+	return report.Health{
 		Voters: h.Voters, Live: h.Live, Unknown: h.Unknown, FailuresTolerated: h.FailuresTolerated,
 	}, members
 }
@@ -138,8 +160,8 @@ var raftStates = map[raft.StateType]string{
 	raft.StatePreCandidate: "pre-candidate",
 }
 
-func raftStats(st raft.Status) statuspage.Raft {
-	out := statuspage.Raft{State: raftStates[st.RaftState], Term: st.GetTerm()}
+func raftStats(st raft.Status) report.Raft {
+	out := report.Raft{State: raftStates[st.RaftState], Term: st.GetTerm()}
 	if st.Lead != 0 {
 		out.Leader = text.Hex(st.Lead)
 	}
@@ -150,8 +172,8 @@ func raftStats(st raft.Status) statuspage.Raft {
 		}
 		lag := last - min(p.Match, last)
 		out.Progress = append(out.Progress,
-			statuspage.Progress{ID: text.Hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
+			report.Progress{ID: text.Hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
 	}
-	slices.SortFunc(out.Progress, func(a, b statuspage.Progress) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(out.Progress, func(a, b report.Progress) int { return strings.Compare(a.ID, b.ID) })
 	return out
 }

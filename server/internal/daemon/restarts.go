@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"errors"
+	"os"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,7 +12,7 @@ import (
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/repair"
 	"sluice/server/config"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/daemon/crashes"
 )
 
@@ -22,11 +23,15 @@ func (d *Daemon) recordStart() {
 	if len(starts) > 0 && starts[len(starts)-1].Equal(now) {
 		after = ", after a crash"
 	}
-	d.events.Add(event.New(event.Start, "{member} started Sluice %s%s.", config.Own, after))
+	start := event.New(event.Start, "{member} started Sluice %s%s.", config.Own, after)
+	if _, missing := os.Stat(d.incidentsDir()); missing != nil && d.initialized && after == "" {
+		start.Planned = event.Member // it takes over from etcd, which has announced no stop
+	}
+	d.events.Add(start)
 	if err != nil {
 		d.log.Warn("cannot record the start, so a crash loop may go unreported", zap.Error(err))
 	}
-	d.conditions.Probe("crashes", func() []condition.Condition { return findings.Crashes(starts, time.Now()) })
+	d.conditions.Probe("crashes", func() []condition.Condition { return rules.Crashes(starts, time.Now()) })
 }
 
 // recordStop takes the error with which the member has ended. A failure counts as a crash.

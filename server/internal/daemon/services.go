@@ -102,7 +102,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	services.Ready, services.ServedElsewhere = d.member.Ready(), d.servedElsewhere
 	services.ConnState, services.Shares = d.clientConnState, d.member.Shares
 	services.Audit, services.BackupRole = d.audit, c.Text("backup-role")
-	services.MaintenanceRole = c.Text("maintenance-role")
+	services.MaintenanceRole, services.Clients = c.Text("maintenance-role"), d.loads
 	if services.Handshake, err = d.watchClientFiles(); err != nil {
 		return err
 	}

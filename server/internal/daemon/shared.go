@@ -6,15 +6,15 @@ import (
 	"strings"
 
 	"sluice/runtime/settings"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
 )
 
 // sharedSettings returns a checksum of each setting that must be the same on all members, unless it has no effect
 // here. The values stay private, because rules name keys.
-func (d *Daemon) sharedSettings() (list []findings.SharedSetting) {
+func (d *Daemon) sharedSettings() (list []report.SharedSetting) {
 	for s := range settings.All() {
 		if s.Shared && !s.Secret && d.hasEffect(s) {
-			list = append(list, findings.SharedSetting{Name: s.Name, Checksum: crc32.ChecksumIEEE([]byte(d.canonical(s)))})
+			list = append(list, report.SharedSetting{Name: s.Name, Checksum: crc32.ChecksumIEEE([]byte(d.canonical(s)))})
 		}
 	}
 	return list

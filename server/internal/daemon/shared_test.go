@@ -7,11 +7,11 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/config"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
 )
 
 // checksums returns the shared settings of a member that has these flags.
-func checksums(t *testing.T, flags string) []findings.SharedSetting {
+func checksums(t *testing.T, flags string) []report.SharedSetting {
 	t.Helper()
 	parsed := config.Parse(config.Input{
 		Args:        append([]string{"sluice"}, strings.Fields(flags)...),

@@ -40,7 +40,7 @@ func (d *Daemon) buildTracer() (err error) {
 	options := tracing.Config{
 		Name: c.Name, Slow: c.Trace.Slow, Queued: c.Trace.Queued, Samples: c.TracingSamplesPerMillion,
 		Spans: c.Trace.SpansPerSecond, Beat: c.Heartbeat, Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
-		IgnoreParent: c.Trace.IgnoreParent,
+		IgnoreParent: c.Trace.IgnoreParent, Clients: d.loads,
 	}
 	if len(c.AdvertiseClientURLs) > 0 {
 		u := c.AdvertiseClientURLs[0]

@@ -11,7 +11,7 @@ import (
 	"sluice/runtime/shares"
 	"sluice/server/admin"
 	"sluice/server/config"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/diagnosis/report"
 	"sluice/server/internal/adminsocket"
 	"sluice/server/internal/daemon/savedsettings"
 )
@@ -85,8 +85,8 @@ func (d *Daemon) settingWarning(name, value string) string {
 	return ""
 }
 
-func (d *Daemon) process() statuspage.Process {
-	p := statuspage.Process{DataDir: d.cfg.DataDir, Tracing: d.exporter != nil, Jaeger: jaegerURL(d.cfg)}
+func (d *Daemon) process() report.Process {
+	p := report.Process{DataDir: d.cfg.DataDir, Tracing: d.exporter != nil, Jaeger: jaegerURL(d.cfg)}
 	if dir, err := filepath.Abs(p.DataDir); err == nil {
 		p.DataDir = dir
 	}
@@ -117,7 +117,7 @@ func (d *Daemon) tuneFlags() []string {
 }
 
 // tuneReaches reports whether sluice tune with tuneFlags can change a member.
-func (d *Daemon) tuneReaches(member *statuspage.Tuning) bool {
+func (d *Daemon) tuneReaches(member *report.Tuning) bool {
 	if d.plainEndpoint() != "" && (memberAdapter{d.member}).AuthEnabled() {
 		return true
 	}

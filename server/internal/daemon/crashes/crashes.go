@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sluice/internal/datadir"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/rules"
 )
 
 type record struct {
@@ -27,7 +27,7 @@ func Start(dataDir string, now time.Time) (starts []time.Time, err error) {
 	var earlier record
 	crashed, err := datadir.ReadJSON(dir, datadir.Crashes, &earlier)
 	if err == nil {
-		starts = earlier.Starts[max(len(earlier.Starts)+1-findings.RepeatsMin, 0):]
+		starts = earlier.Starts[max(len(earlier.Starts)+1-rules.RepeatsMin, 0):]
 	}
 	if crashed {
 		starts = append(starts, now)

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice/internal/meter"
-	"sluice/server/diagnosis/findings"
+	"sluice/server/diagnosis/report"
 )
 
 var (
@@ -20,7 +20,7 @@ var (
 
 // Collector exports the results that have no metric elsewhere.
 type Collector struct {
-	Shared          func() []findings.SharedSetting
+	Shared          func() []report.SharedSetting
 	PeerURLMismatch func() string
 	Alarms          func() []string // the types of those that are raised
 }

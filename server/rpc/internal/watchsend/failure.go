@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/calls"
+	"sluice/internal/loads"
 )
 
 const (
@@ -50,11 +51,14 @@ func (s *Senders) reportFailure(h responseHead) {
 }
 
 // countRejection counts a cancellation that the client has not asked for.
-func (s *Senders) countRejection(h responseHead) {
+func (w *Stream) countRejection(h responseHead) {
 	switch {
 	case h.compacted:
-		s.cfg.Tracer.CountRejected(calls.Compacted)
+		w.s.cfg.Tracer.CountRejected(calls.Compacted)
 	case h.reason != "":
-		s.cfg.Tracer.CountRejected(cmp.Or(calls.ReasonOf(h.reason), calls.Invalid))
+		w.s.cfg.Tracer.CountRejected(cmp.Or(calls.ReasonOf(h.reason), calls.Invalid))
+	default:
+		return
 	}
+	w.s.cfg.Loads.Add(w.sourceOf(nil), loads.Load{Errors: 1}, 1)
 }

@@ -4,7 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"sluice/server/internal/loads"
+	"sluice/internal/calls"
+	"sluice/internal/loads"
 	"sluice/stages/watch"
 )
 
@@ -29,10 +30,13 @@ func (s *Senders) EachWatcher(yield func(loads.Source)) {
 
 // sourceOf describes a watcher, or the whole stream if p is nil.
 func (w *Stream) sourceOf(p *grant) loads.Source {
-	if p == nil {
-		return loads.Source{Host: w.conn.Host(), User: w.conn.User()}
+	from := loads.Source{Client: calls.Client{Certificate: w.origin.Certificate, Host: w.origin.Host}}
+	if p != nil {
+		from.User, from.Key = p.caller, FirstKey(p.key)
+	} else if w.conn != nil && !w.origin.JSON {
+		from.User = w.conn.User()
 	}
-	return loads.Source{Host: w.conn.Host(), User: p.caller, Key: FirstKey(p.key)}
+	return from
 }
 
 // countSent counts a message for its first watcher. The caller holds guard.sending.

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/mem"
 
-	"sluice/server/internal/loads"
+	"sluice/internal/loads"
 	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
 	"sluice/stages/wire"

@@ -27,6 +27,7 @@ type Stream struct {
 	held   heldStream       // nil if ss does not implement it
 	pieces pieceStream      // likewise
 	conn   *clientconn.Conn // nil if the connection is not tracked
+	origin clientconn.Origin
 	meters *metrics.RPC
 	st     *watch.Stream
 	guard  *guard
@@ -61,6 +62,7 @@ func (s *Senders) Open(
 	ctx context.Context, cancel context.CancelCauseFunc, ss grpc.ServerStream, meters *metrics.RPC,
 ) *Stream {
 	w := &Stream{s: s, ss: ss, conn: clientconn.FromContext(ctx), meters: meters, ctx: ctx, cancel: cancel}
+	w.origin = w.conn.Origin(ctx)
 	w.held, _ = ss.(heldStream)
 	w.pieces, _ = ss.(pieceStream)
 	cfg := watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID(), Pieces: w.pieces != nil}
@@ -148,7 +150,7 @@ func (w *Stream) send(b *batch) error {
 	for i := range b.msgs {
 		if m := &b.msgs[i]; m.Count == 0 {
 			head := parseHead(m.Heads[0])
-			w.s.countRejection(head)
+			w.countRejection(head)
 			w.s.reportFailure(head)
 		}
 		bytes, err := w.sendMessage(b, &b.msgs[i])

@@ -1,0 +1,180 @@
+package incidents
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/internal/cause"
+	"sluice/internal/condition"
+	"sluice/internal/event"
+	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/statuspage"
+)
+
+const (
+	// plannedMax is how long a member may be away after it has announced its stop, or after it was added.
+	plannedMax = 5 * time.Minute
+	// rejoinMax is how long it may then take to connect and catch up.
+	rejoinMax = 30 * time.Second
+)
+
+// mergeMinutes combines the members' views of each minute. It returns the minutes in the order of time. Each has the
+// Rank and Judged of the view whose trouble is its title.
+func mergeMinutes(summaries []summary, events []event.Event) (minutes []Point) {
+	views := map[int64][]summary{}
+	for _, s := range summaries {
+		if !s.At.IsZero() {
+			views[s.At.Unix()] = append(views[s.At.Unix()], s)
+		}
+	}
+	planned := plannedAbsences(events)
+	var before []report.Trouble
+	for _, at := range slices.Sorted(maps.Keys(views)) {
+		if views[at-60] == nil {
+			before = nil
+		}
+		var p Point
+		p, before = mergeViews(views[at], planned, before)
+		minutes = append(minutes, p)
+	}
+	return minutes
+}
+
+// mergeViews also returns all troubles of the minute. before has those of the previous one.
+func mergeViews(views []summary, planned []absence, before []report.Trouble) (p Point, troubles []report.Trouble) {
+	slices.SortStableFunc(views, func(a, b summary) int { // the earliest look is by a member whose clients felt the cause
+		return cmp.Or(cmp.Compare(b.Rank, a.Rank), cmp.Compare(a.Judged, b.Judged))
+	})
+	p = countViews(views)
+	p.Rank, p.Judged, p.Trouble = views[0].Rank, views[0].Judged, nil
+	level, best := condition.Warn, report.Rank(-1)
+	for _, v := range views {
+		if v.Trouble == nil {
+			continue
+		}
+		for _, t := range append([]report.Trouble{*v.Trouble}, v.Others...) {
+			if p.Failed == 0 && slices.ContainsFunc(planned, func(a absence) bool { return a.explains(t, p.At) }) {
+				continue
+			}
+			rank := t.Rank
+			continues := slices.ContainsFunc(before, func(old report.Trouble) bool { return sameTrouble(old, t) })
+			if continues && (rank == report.Absent || rank == report.Disconnected) { // it must not hide a new incident
+				rank = report.Errors - 1
+			}
+			if t.Level == condition.Bad {
+				level = t.Level
+			}
+			if troubles = append(troubles, t); rank > best {
+				best, p.Trouble, p.Rank, p.Judged = rank, &t, v.Rank, v.Judged
+			}
+		}
+	}
+	if p.Trouble != nil {
+		p.Trouble.Level, p.Trouble.Seen = level, nil
+	}
+	return p, troubles
+}
+
+// countViews returns the figures of a minute, from the longest account that each run of each member has given.
+func countViews(views []summary) Point {
+	var parts []part
+	for _, v := range views {
+		if v.Whole {
+			return v.Point
+		}
+		for _, p := range v.Parts {
+			i := slices.IndexFunc(parts, func(other part) bool { return other.Member == p.Member && other.Run == p.Run })
+			if i < 0 {
+				parts = append(parts, p)
+			} else if p.Covered > parts[i].Covered {
+				parts[i] = p
+			}
+		}
+	}
+	sum := Point{At: views[0].At}
+	sum.count(parts)
+	for _, v := range views {
+		if v.Parts == nil && v.Covered > sum.Covered { // 0.11.0 has stored no parts
+			sum = v.Point
+		}
+	}
+	return sum
+}
+
+// absence is a time in which a member is expected to be away.
+type absence struct {
+	member   string
+	from, to time.Time
+}
+
+// plannedAbsences finds the orderly stops, the new members, and the starts that replace etcd. events are sorted.
+func plannedAbsences(events []event.Event) (list []absence) {
+	for _, e := range events {
+		if name, stops := strings.CutSuffix(e.Text, " is stopping."); stops && e.Kind == event.Stop {
+			e.Planned = name
+		}
+		for i, a := range list {
+			if e.Kind == event.Start && strings.HasPrefix(e.Text, a.member+" started ") && e.At.Add(rejoinMax).Before(a.to) {
+				list[i].to = e.At.Add(rejoinMax)
+			}
+		}
+		switch {
+		case e.Planned == "":
+		case e.Kind == event.Start:
+			list = append(list, absence{e.Planned, e.At.Add(-plannedMax), e.At.Add(rejoinMax)})
+		default:
+			list = append(list, absence{e.Planned, e.At.Add(-2 * time.Second), e.At.Add(plannedMax)})
+		}
+	}
+	return list
+}
+
+// explains reports whether a trouble of a minute is what the absence would cause.
+func (a absence) explains(t report.Trouble, minute time.Time) bool {
+	first, last := minute, minute.Add(time.Minute)
+	during := first.Before(a.to) && last.After(a.from)
+	if len(t.Seen) == 2 {
+		first, last = minute.Add(time.Duration(t.Seen[0])*time.Second), minute.Add(time.Duration(t.Seen[1])*time.Second)
+		during = !first.Before(a.from) && !last.After(a.to)
+	}
+	switch t.Cause {
+	case string(condition.Unreachable), string(condition.Link), string(condition.Behind), cause.Pause, cause.Network:
+		return during && slices.Contains(t.Members, a.member)
+	case cause.Leader, string(condition.NoLeader), cause.Unknown, string(condition.Slow), string(condition.FullMailbox):
+		return during
+	}
+	return false
+}
+
+// mergeDetails returns the view of a minute that has its title, with each member's longest account. summaries are those
+// of the minutes around it.
+func mergeDetails(views []Minute, summaries []summary) Minute {
+	point := views[0].Point
+	for _, p := range mergeMinutes(summaries, eventsOf(summaries)) {
+		if p.At.Equal(point.At) {
+			point = p
+		}
+	}
+	fit := func(v Minute) float64 {
+		if v.Rank == point.Rank && v.Judged == point.Judged {
+			return v.Covered
+		}
+		return -1
+	}
+	m := slices.MaxFunc(views, func(a, b Minute) int { return cmp.Compare(fit(a), fit(b)) })
+	m.Point = point
+	for _, v := range views {
+		m.Slowest = statuspage.Slowest(append(m.Slowest, v.Slowest...))
+		for _, other := range v.Members {
+			i := slices.IndexFunc(m.Members, func(shown MemberMinute) bool { return shown.Name == other.Name })
+			if i >= 0 && other.Covered > m.Members[i].Covered {
+				other.Leader = m.Members[i].Leader
+				m.Members[i] = other
+			}
+		}
+	}
+	return m
+}
