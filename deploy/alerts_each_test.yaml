@@ -111,9 +111,8 @@ tests:
   - name: SluiceFsyncSlow
     interval: 1m
     input_series:
-      - {series: 'sluice_stage_fsync_seconds_bucket{instance="a", stage="persist", le="0.1"}', values: 0+199x20 4177+197x20}
-      - {series: 'sluice_stage_fsync_seconds_bucket{instance="a", stage="persist", le="0.2"}', values: 0+200x40}
-      - {series: 'sluice_stage_fsync_seconds_bucket{instance="a", stage="persist", le="+Inf"}', values: 0+200x40}
+      - {series: 'sluice_stage_fsync_seconds_sum{instance="a", stage="persist"}', values: 0+9x20 191+11x20}
+      - {series: 'sluice_stage_fsync_seconds_count{instance="a", stage="persist"}', values: 0+200x40}
     promql_expr_test:
       - expr: &FsyncSlow count(ALERTS{alertname="SluiceFsyncSlow", alertstate="firing"})
         eval_time: 20m

@@ -100,9 +100,10 @@ func TestAnyCallButALoginOrAnExpensiveReadCanBeTheVictimOfAFlood(t *testing.T) {
 	} {
 		var s survey
 		trip.Arrived, trip.Ended = ms(0), ms(5)
-		s.offer(trip)
-		s.offer(trip)
-		if got := s.clients.Take(time.Second).Lightest.Rate > 0; got != victim {
+		clients := loads.NewTracker()
+		s.offer(trip, clients)
+		s.offer(trip, clients)
+		if got := clients.Traffic(time.Second).Lightest.Rate > 0; got != victim {
 			t.Errorf("%s with %v of work: a victim: %v", trip.Method, trip.Work, got)
 		}
 	}

@@ -60,7 +60,7 @@ func (t *Tracer) Finish(trip *Trip) {
 	}
 	t.Count(trip)
 	t.breakdown.offer(trip)
-	t.survey.offer(trip)
+	t.survey.offer(trip, t.cfg.Clients)
 	why := t.why(trip)
 	if why == keepNot {
 		t.countShed(&trip.Context)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/internal/loads"
 	"sluice/internal/periodic"
 	"sluice/tracing/internal/budget"
@@ -35,10 +36,18 @@ type survey struct {
 }
 
 // offer may keep a copy of a finished trip.
-func (s *survey) offer(trip *Trip) {
+func (s *survey) offer(trip *Trip, clients *loads.Tracker) {
 	took := trip.Ended - trip.Arrived
 	if took <= 0 || !trip.timed() {
 		return
+	}
+	written := trip.Bytes
+	if trip.Index == 0 {
+		written = 0
+	}
+	if trip.Hashing == 0 { // a login is slow by itself, and nobody's victim
+		from := calls.Client{User: trip.User, Certificate: trip.Certificate, Host: trip.Client}
+		clients.Waited(from, written, trip.Work, trip.Arrived, trip.Ended)
 	}
 	s.requests.Add(1)
 	// The request takes each slot with a probability that is its share of the waiting so far.

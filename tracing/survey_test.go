@@ -18,7 +18,7 @@ func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
 			s.offer(new(put(1, 1)))
 			if i == round%fast {
 				s.offer(new(put(100, 100)))
-				s.offer(&Trip{Method: "/etcdserverpb.KV/Compact", Arrived: ms(0), Compacted: ms(9000), Ended: ms(9000)})
+				s.offer(&Trip{Method: "/etcdserverpb.KV/Compact", Arrived: ms(0), Compacted: ms(9000), Ended: ms(9000)}, loads.NewTracker())
 			}
 		}
 		samples, _ := s.take(round%2 == 1)

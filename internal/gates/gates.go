@@ -22,7 +22,7 @@
 //     [Refusals].
 //  2. In a stage, Set the number of waiting items on a mailbox.Gate, and return that from the stage's Gates. In a
 //     handler, call Trip.BeginWait, and register the gate with Metrics.AddGate.
-//  3. List it in limits, requestGates or notedGates of server/diagnosis/advice, and run the tests that package mailboxes
+//  3. List it in limits, requestGates or notedGates of server/diagnosis/rules, and run the tests that package mailboxes
 //     names.
 package gates
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/internal/periodic"
 	"sluice/internal/sleep"
 )
@@ -26,7 +27,6 @@ const (
 
 // Tracker counts the calls of the last minute. It is safe for concurrent use.
 type Tracker struct {
-	started     time.Time // fixed
 	connections connections
 
 	level atomic.Uint32 // one in 2^level small calls is counted; written under mu, read by every call
@@ -46,7 +46,7 @@ type slot struct {
 }
 
 // NewTracker returns a Tracker without any calls.
-func NewTracker() *Tracker { return &Tracker{started: time.Now(), began: time.Now()} }
+func NewTracker() *Tracker { return &Tracker{began: time.Now()} }
 
 // Sample decides whether to count a call or message, given its size and the time for which it kept a core busy. It
 // returns how many calls this one stands for, or 0. It takes no lock.
@@ -67,27 +67,27 @@ type Call struct {
 	Load
 	Method  string
 	Address string // of its connection
-	Began   time.Time
 	// Work is the time for which the member has read or applied it. It is 0 if the call can only have touched little
 	// data: if such a call took long, the member was preempted.
 	Work time.Duration
 	// Range is the start of the keys on which it has probably worked.
 	Range []byte
-	// Queues says that its time depends on other clients' writes, unlike that of a login or a maintenance call.
-	Queues bool
 }
 
 // Finish counts a call. It takes a lock only for a sampled one.
 func (t *Tracker) Finish(c *Call) {
-	const largeWrite = 64 << 10
-	if c.Queues && (c.Work < workMin || c.Written > largeWrite) { // an expensive read is nobody's victim
-		arrived := int64(c.Began.Sub(t.started))
-		t.connections.add(c.Address, cmp.Or(c.User, c.Certificate), int64(c.Written), arrived, arrived+int64(1e9*c.Seconds))
-	}
 	if times := t.Sample(int(c.Received+c.Sent), c.Work); times > 0 {
 		t.Add(c.Source, c.Load, times)
 	}
 	t.addWork(c)
+}
+
+// Waited counts a call, or a step of one, that may be a flood or its victim. It takes no lock. The times are nanoseconds.
+func (t *Tracker) Waited(from calls.Client, writtenBytes int64, work time.Duration, arrived, ended int64) {
+	const largeWrite = 64 << 10
+	if work < workMin || writtenBytes > largeWrite { // an expensive read is slow by itself
+		t.connections.add(from.Host, cmp.Or(from.User, from.Certificate), writtenBytes, arrived, ended)
+	}
 }
 
 // Traffic returns the traffic since its previous call, which was elapsed ago. Only one goroutine may call it.

@@ -26,7 +26,7 @@ func (w *Set) Backups() func(context.Context) error {
 		Dir: c.BackupDir, Keep: c.BackupKeep, Ledger: filepath.Join(c.SnapDir, datadir.Backups),
 		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
 		Board:    w.Board, Ready: s.Ready, Failures: failures,
-		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,
+		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.catchUpForBackup,
 		CheckRoom:    func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
 		SharesVolume: func() bool { return store.SameFileSystem(c.BackupDir, c.SnapDir) },
 		Revision:     s.Store.Revision,
@@ -37,4 +37,13 @@ func (w *Set) Backups() func(context.Context) error {
 			})
 		},
 	}).Run
+}
+
+// catchUpForBackup waits until this member has applied every acknowledged write. While no follower can sync, a barrier
+// would fail, but then the leader's commit index covers those writes.
+func (w *Set) catchUpForBackup(ctx context.Context) error {
+	if m := w.stages.Member; m.AwaitsFollowers() {
+		return m.Applied(ctx, m.CommitIndex())
+	}
+	return w.barrier(ctx)
 }

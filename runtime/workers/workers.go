@@ -106,6 +106,8 @@ type Member interface {
 	autodefrag.Member
 	archive.Member
 	Term() uint64
+	AwaitsFollowers() bool
+	CommitIndex() uint64
 	Applied(ctx context.Context, index uint64) error
 	Snapshot(ctx context.Context) (size int64, database io.ReadCloser, err error)
 }

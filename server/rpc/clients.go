@@ -31,16 +31,16 @@ func (s *Server) Top(window time.Duration) loads.Report {
 }
 
 // countCall counts a finished KV call for its client.
-func (s *Server) countCall(ctx context.Context, c *call, sent int, began time.Time, took time.Duration, err error) {
+func (s *Server) countCall(ctx context.Context, c *call, sent int, took time.Duration, err error) {
 	from := s.senderOf(ctx)
 	if c.told != nil {
 		from.client.User = c.trip.User
 	}
-	finished := from.call(kvMethods[c.kind], c.bytes, sent, began, took, err)
+	finished := from.call(kvMethods[c.kind], c.bytes, sent, took, err)
 	if c.chunks {
 		finished.Method = "RangeStream"
 	}
-	finished.Key, finished.Queues = c.key(), c.kind != callCompact
+	finished.Key = c.key()
 	if c.reads() {
 		finished.Reads = 1
 	} else if c.kind != callCompact {
@@ -53,11 +53,10 @@ func (s *Server) countCall(ctx context.Context, c *call, sent int, began time.Ti
 }
 
 // countUnary counts any other unary call. took is 0 for one that waits for other clients.
-func (s *Server) countUnary(ctx context.Context, m *method, received, sent int, began time.Time, took time.Duration, err error) {
-	finished := s.senderOf(ctx).call(path.Base(m.name), received, sent, began, took, err)
+func (s *Server) countUnary(ctx context.Context, m *method, received, sent int, took time.Duration, err error) {
+	finished := s.senderOf(ctx).call(path.Base(m.name), received, sent, took, err)
 	if clientapi.IsWrite(finished.Method) {
 		finished.wrote()
-		finished.Queues = took > 0
 	}
 	if trip := calltrace.TripOf(ctx); trip != nil && m.name == pb.Lease_LeaseRevoke_FullMethodName {
 		finished.Work = trip.Work
@@ -100,8 +99,8 @@ func (s *Server) clientOf(from sender) calls.Client {
 
 type finishedCall struct{ loads.Call }
 
-func (from sender) call(method string, received, sent int, began time.Time, took time.Duration, err error) finishedCall {
-	c := finishedCall{loads.Call{Method: method, Address: from.address, Began: began}}
+func (from sender) call(method string, received, sent int, took time.Duration, err error) finishedCall {
+	c := finishedCall{loads.Call{Method: method, Address: from.address}}
 	c.Client, c.Load = from.client, loads.Load{
 		Requests: 1, Received: float64(received), Sent: float64(sent), Seconds: took.Seconds(),
 	}

@@ -29,7 +29,7 @@ func TestOnlyARangeOrMuchDataCountsAsWork(t *testing.T) {
 	} {
 		s := &Server{loads: loads.NewTracker()}
 		c.call.trip.Work = time.Second
-		s.countCall(t.Context(), c.call, 0, time.Now(), time.Second, nil)
+		s.countCall(t.Context(), c.call, 0, time.Second, nil)
 		if got := s.loads.Standouts(time.Minute, 0).Work.Prefix; strings.Trim(got, `"`) != c.want {
 			t.Errorf("%s: the work is on %s, want %q", name, got, c.want)
 		}

@@ -116,7 +116,7 @@ func (s *Server) unary(
 	if m.waits {
 		took = 0
 	}
-	s.countUnary(ctx, m, received, sent, start, took, err)
+	s.countUnary(ctx, m, received, sent, took, err)
 	traced.End(err, received+sent)
 	if err != nil {
 		return nil, err
@@ -189,7 +189,7 @@ func (s *Server) hotUnary(
 			err = s.status(err)
 		}
 		s.sendAway(ctx, err)
-		s.countCall(ctx, c, r.Len(), start, s.finish(ctx, m, start, err, c, r), err)
+		s.countCall(ctx, c, r.Len(), s.finish(ctx, m, start, err, c, r), err)
 		if c.told != nil {
 			calltrace.End(ctx, s.cfg.Tracer, c.told, err, c.bytes+r.Len())
 		}

@@ -230,7 +230,7 @@ func (s *Server) serveRangeStream(ss grpc.ServerStream) (err error) {
 		return err
 	}
 	start := s.cfg.Now()
-	defer func() { s.countCall(ss.Context(), c, counted.sent, start, s.cfg.Now().Sub(start), err) }()
+	defer func() { s.countCall(ss.Context(), c, counted.sent, s.cfg.Now().Sub(start), err) }()
 	if s.cfg.Tracer == nil {
 		return s.streamRange(ss, c)
 	}

@@ -44,7 +44,7 @@ func (s *Server) throttle(ctx context.Context, c *call) (limited bool, _ error) 
 	if err != nil {
 		s.cfg.Tracer.CountUnserved(calls.ReadLimit)
 		c.trip.User, c.told = who.User, &c.trip
-		s.countCall(ctx, c, 0, s.cfg.Now(), 0, err)
+		s.countCall(ctx, c, 0, 0, err)
 	}
 	return limited, s.status(err)
 }

@@ -113,7 +113,8 @@ func (s *sim) checkIncidents() {
 		n := s.office.anyNode()
 		_, _ = s.office.to(n).put(ctx, "k", "") // renews the token if necessary
 		page, err := s.office.host.Get(ctx, n.ClientURL+statuspage.IncidentsPath+"?since=5h", s.office.currentToken())
-		if history = (incidents.Timeline{}); err == nil {
+		history = incidents.Timeline{}
+		if err == nil {
 			err = json.Unmarshal(page, &history)
 		}
 		if err == nil && history.Missing != nil {

@@ -106,7 +106,7 @@ groups:
           description: Its clients wait or read old data.
           runbook: docs/runbooks.md#a-member-is-behind
       - alert: SluiceFsyncSlow
-        expr: histogram_quantile(0.99, rate(sluice_stage_fsync_seconds_bucket{stage="persist"}[5m])) > 0.1
+        expr: rate(sluice_stage_fsync_seconds_sum{stage="persist"}[5m]) / rate(sluice_stage_fsync_seconds_count{stage="persist"}[5m]) > 0.05
         for: 5m
         labels: {severity: warning, finding: slow}
         annotations:

@@ -203,13 +203,11 @@ func (c *Controller) fitSuccessors(backlog bool) (ids []uint64) {
 func (c *Controller) stepAside(ctx context.Context, term uint64, m move) {
 	message, clause, label := "transferring leadership because this member is slow", "it is slow", "slow"
 	runbook := "a-slow-leader-has-handed-over"
+	log := c.env.Log.With(zap.String("local-member-id", text.Hex(c.env.ID)), zap.Duration("quorum-delay", m.ours))
 	if m.unreached != 0 {
 		runbook = "two-members-are-not-connected"
 		message, clause, label = "transferring leadership because this member cannot reach a voter",
 			"it cannot reach a voter", "link"
-	}
-	log := c.env.Log.With(zap.String("local-member-id", text.Hex(c.env.ID)), zap.Duration("quorum-delay", m.ours))
-	if m.unreached != 0 {
 		log = log.With(zap.String("remote-peer-id", text.Hex(m.unreached)))
 	}
 	why := event.Field(event.Handover, "{member} hands over its leadership because %s.", clause)

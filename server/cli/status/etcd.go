@@ -144,7 +144,7 @@ func (s *survey) readQuotas(ctx context.Context) {
 // describe assesses the cluster. At least one member must have responded.
 func (s *survey) describe() *report.Cluster {
 	c := &report.Cluster{At: time.Now(), ID: text.Hex(s.header.GetClusterId()), Health: new(report.Health)}
-	var own []condition.Condition
+	own := []condition.Condition{}
 	for _, m := range s.members {
 		shown, found := m.describe()
 		c.Members, own = append(c.Members, shown), append(own, condition.About(shown.ID, m.Name, found...)...)

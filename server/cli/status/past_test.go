@@ -10,6 +10,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/event"
 	"sluice/server/diagnosis/incidents"
+	"sluice/server/diagnosis/report"
 )
 
 func TestTimesAreReadAsUsersWriteThem(t *testing.T) {
@@ -38,7 +39,7 @@ func TestHistoryPrintsGapsAndKeepsNamesText(t *testing.T) {
 	span := incidents.Span{From: at, To: at.Add(2 * time.Minute)}
 	out := timelineText(&incidents.Timeline{
 		From: at, First: at, Gaps: []incidents.Span{span}, Events: []event.Event{{Text: name}}, Missing: []string{name},
-		Incidents: []incidents.Incident{{Span: span, Worst: at, Trouble: incidents.Trouble{
+		Incidents: []incidents.Incident{{Span: span, Worst: at, Trouble: report.Trouble{
 			Level: condition.Warn, Text: name, Client: name, Prefix: name, Blamed: true,
 		}}},
 	})

@@ -6,7 +6,6 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/rules"
 )
 
 func TestEachMembersShareOfTracesIsPrintedOnce(t *testing.T) {
@@ -21,7 +20,7 @@ func TestEachMembersShareOfTracesIsPrintedOnce(t *testing.T) {
 		f := &report.Figures{Features: &features}
 		out := clusterText(&report.Cluster{
 			Members:  []report.Member{{ID: "1", Name: "m1", Figures: f}, {ID: "2", Name: "m2", Figures: f}},
-			Findings: rules.From(condition.About("1", "m1", condition.Telemetry.Warn("{member} %s", finding))),
+			Findings: condition.About("1", "m1", condition.Telemetry.Warn("{member} %s", finding)),
 		})
 		if strings.Count(out, "m1 exported") != 1 || strings.Count(out, "m2 exported") != 1 {
 			t.Errorf("want one sentence for each member:\n%s", out)

@@ -12,6 +12,7 @@ import (
 
 	"sluice/server/admin"
 	"sluice/server/diagnosis/report"
+	"sluice/server/diagnosis/rules"
 	"sluice/tests/testkit/slow"
 )
 
@@ -34,7 +35,10 @@ func reporter(t *testing.T, next func() admin.Cluster) string {
 		report := next()
 		if report.Cluster != nil {
 			c := *report.Cluster
-			c.Findings, c.Summary = c.Assess()
+			c.Findings = rules.Findings(&c)
+			if len(c.Findings) == 0 {
+				c.Summary = rules.Summary(&c)
+			}
 			report.Cluster = &c
 		}
 		if err := json.NewEncoder(w).Encode(report); err != nil {

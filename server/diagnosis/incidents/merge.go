@@ -67,7 +67,8 @@ func mergeViews(views []summary, planned []absence, before []report.Trouble) (p 
 			if t.Level == condition.Bad {
 				level = t.Level
 			}
-			if troubles = append(troubles, t); rank > best {
+			troubles = append(troubles, t)
+			if rank > best {
 				best, p.Trouble, p.Rank, p.Judged = rank, &t, v.Rank, v.Judged
 			}
 		}

@@ -147,10 +147,11 @@ func (o *openMinute) addFaults(faults []report.Trouble, found []condition.Condit
 		i := slices.IndexFunc(o.faults, func(old report.Trouble) bool { return sameTrouble(old, t) })
 		if i < 0 {
 			o.faults = append(o.faults, t)
-		} else if t.Seen[0] = o.faults[i].Seen[0]; gravity(&t) > gravity(&o.faults[i]) {
+			continue
+		}
+		t.Seen[0], o.faults[i].Seen = o.faults[i].Seen[0], t.Seen
+		if gravity(&t) > gravity(&o.faults[i]) {
 			o.faults[i] = t
-		} else {
-			o.faults[i].Seen = t.Seen
 		}
 	}
 	all := slices.Concat(o.findings, found)
@@ -216,7 +217,8 @@ func (o *openMinute) describe() (summary, Detail) {
 	slices.SortFunc(d.Members, func(a, b MemberMinute) int { return cmp.Compare(a.Name, b.Name) })
 	d.MeanRequest, d.Top = meanRequest(byMember), top(rates)
 	s.count(s.Parts)
-	if s.Events, s.Whole = o.events, o.whole; o.whole {
+	s.Events, s.Whole = o.events, o.whole
+	if o.whole {
 		s.Parts = nil
 	}
 	if troubles := o.troubles(d.Top); len(troubles) > 0 {

@@ -306,7 +306,8 @@ func (r *recorder) publish() {
 	var encoded []byte
 	if r.open.kept != nil {
 		var failed bool
-		if encoded, failed = r.encode(); failed && !r.open.saved {
+		encoded, failed = r.encode()
+		if failed && !r.open.saved {
 			r.open.saved = true
 			r.save(encoded)
 		}

@@ -212,6 +212,9 @@ func (p *Pipeline) gather(ctx context.Context, others *peers, q Question) report
 			r.Cluster.Notices = append(r.Cluster.Notices, m.Figures.Notices...)
 		}
 	}
+	slices.SortFunc(r.Cluster.Notices, func(a, b condition.Condition) int { // a text begins with its time
+		return cmp.Compare(a.Text, b.Text)
+	})
 	return r
 }
 

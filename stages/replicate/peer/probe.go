@@ -57,7 +57,7 @@ func (p *peer) report(st Status, err error) {
 		return
 	}
 	p.meter.m.RoundTrip.WithLabelValues(p.meter.id).Observe(st.RoundTrip.Seconds())
-	if st.ClockDrift.Abs() > driftMax {
+	if st.ClockDrift.Abs() > driftMax+st.RoundTrip/2 { // a delay in one direction shifts the estimate by that much
 		p.log.Warn("prober found high clock drift", name,
 			zap.Duration("clock-drift", st.ClockDrift), zap.Duration("rtt", st.RoundTrip))
 	}

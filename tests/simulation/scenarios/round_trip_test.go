@@ -135,9 +135,11 @@ func TestReadsDoNotWaitForFollowersWithSlowerDisks(t *testing.T) {
 	})
 }
 
-func TestALeaderWhoseFollowersStoreNothingGivesASnapshot(t *testing.T) {
+func TestALeaderWhoseFollowersStoreNothingGivesASnapshotAndTakesBackups(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		scene := startScene(t, farPlan(3))
+		p := farPlan(3)
+		p.flags = []string{"--backup-dir=" + t.TempDir(), "--backup-interval=20s"}
+		scene := startScene(t, p)
 		wait.Advance(3 * time.Second)
 		members := scene.leaderFirst()
 		defer members[1].Disk.Stall()()
@@ -151,6 +153,12 @@ func TestALeaderWhoseFollowersStoreNothingGivesASnapshot(t *testing.T) {
 		snapshot, err := leader.Snapshot(wait.Context(t))
 		testkit.Check(t, err)
 		testkit.Check(t, errors.Join(errOf(io.Copy(io.Discard, snapshot)), snapshot.Close()))
+		const lastBackup = "sluice_backup_last_success_timestamp_seconds"
+		before := scene.metrics(members[0]).count(lastBackup, "")
+		wait.Advance(time.Minute)
+		if now := scene.metrics(members[0]).count(lastBackup, ""); now == before {
+			t.Error("the leader has taken no backup")
+		}
 	})
 }
 
