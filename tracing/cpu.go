@@ -86,7 +86,7 @@ const schedulerSampling = 8
 const (
 	// idleUsedMax is the CPU time after which even a lazy reading takes the threads' counters. It bounds the old waits
 	// that a late reading finds, and could mistake for the cause of a pause.
-	idleUsedMax = 20 * time.Millisecond
+	idleUsedMax = 100 * time.Millisecond
 	// idleKernelEvery is the longest time for which a lazy reading repeats the threads' counters.
 	idleKernelEvery = 5 * time.Second
 )

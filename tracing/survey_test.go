@@ -12,13 +12,15 @@ import (
 func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
 	const rounds, fast = 2000, 300
 	var s survey
+	clients := loads.NewTracker()
 	var slow, all time.Duration
 	for round := range rounds {
 		for i := range fast {
-			s.offer(new(put(1, 1)))
+			s.offer(new(put(1, 1)), clients)
 			if i == round%fast {
-				s.offer(new(put(100, 100)))
-				s.offer(&Trip{Method: "/etcdserverpb.KV/Compact", Arrived: ms(0), Compacted: ms(9000), Ended: ms(9000)}, loads.NewTracker())
+				s.offer(new(put(100, 100)), clients)
+				compaction := Trip{Method: "/etcdserverpb.KV/Compact", Arrived: ms(0), Compacted: ms(9000), Ended: ms(9000)}
+				s.offer(&compaction, clients)
 			}
 		}
 		samples, _ := s.take(round%2 == 1)

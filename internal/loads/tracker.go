@@ -82,7 +82,8 @@ func (t *Tracker) Finish(c *Call) {
 	t.addWork(c)
 }
 
-// Waited counts a call, or a step of one, that may be a flood or its victim. It takes no lock. The times are nanoseconds.
+// Waited counts a call, or a step of one, that may be a flood or its victim. It takes no lock. The times are
+// nanoseconds.
 func (t *Tracker) Waited(from calls.Client, writtenBytes int64, work time.Duration, arrived, ended int64) {
 	const largeWrite = 64 << 10
 	if work < workMin || writtenBytes > largeWrite { // an expensive read is slow by itself
@@ -93,7 +94,8 @@ func (t *Tracker) Waited(from calls.Client, writtenBytes int64, work time.Durati
 // Traffic returns the traffic since its previous call, which was elapsed ago. Only one goroutine may call it.
 func (t *Tracker) Traffic(elapsed time.Duration) Traffic { return t.connections.take(elapsed) }
 
-// Add counts a load that is no whole call, such as a message on a stream. times is the result of Sample, and must be positive.
+// Add counts a load that is no whole call, such as a message on a stream. times is the result of Sample, and must be
+// positive.
 func (t *Tracker) Add(from Source, l Load, times float64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +124,8 @@ func (t *Tracker) rotate() {
 	t.level.Store(0)
 }
 
-// during returns the slots that reach into the time from began ago to ended ago, the oldest first. There is at least one.
+// during returns the slots that reach into the time from began ago to ended ago, the oldest first. There is at least
+// one.
 func (t *Tracker) during(began, ended time.Duration) []slot {
 	const margin = slotSpan / 5 // by which a slot can end late
 	t.mu.Lock()

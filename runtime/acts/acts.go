@@ -39,6 +39,7 @@ type Witness struct {
 	// Owned by apply.
 	grants  [grantsMax]grant // a ring
 	granted int              // how many there have been
+	burst   burst
 }
 
 // proposal is the origin of a request. It has no Host if the member itself asks.
@@ -131,6 +132,8 @@ func (w *Witness) Executed(r *wire.Request, changes []wire.Event, err error) {
 	case revoke != nil:
 		if len(changes) >= manyKeys || len(changes) > 0 && w.foreign(revoke.ID, p.connected) {
 			w.Events.Add(leaseEnd(revoke.ID, p.client, deletedKeys(changes)))
+		} else if len(changes) > 0 && p.client.Host == "" {
+			w.burst.add(w.Events, changes[0].Key)
 		}
 	case len(changes) >= manyKeys: // even with an error, which then concerns only the response
 		if keys := deletedKeys(changes); len(keys) >= manyKeys {

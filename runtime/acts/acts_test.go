@@ -132,3 +132,24 @@ func TestOrdinaryRequestsAllocateNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+func TestLeasesThatExpireTogetherAreOneEventButSteadyExpiriesAreNone(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var w Witness
+		expire := func(leases int, gap time.Duration) (out string) {
+			for i := range leases {
+				r := &wire.Request{Other: &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: 1}}}
+				out += shown(&w, r, deleted(fmt.Sprint("/services/", i), 1))
+				wait.Advance(gap)
+			}
+			return out
+		}
+		if got := expire(100, 2*time.Second) + expire(100, 0); got != "" {
+			t.Errorf("steady expiries: %q", got)
+		}
+		wait.Advance(2 * time.Minute)
+		if got := expire(50, 0); got != "At least 10 leases expired together, which deleted keys under /services/." {
+			t.Errorf("a burst: %q", got)
+		}
+	})
+}

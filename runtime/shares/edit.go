@@ -80,7 +80,8 @@ func Limiting(list []propose.Share, user, prefix string) string {
 		return !limits || s.OfUser && s.User != user
 	})
 	for _, s := range list {
-		if len(list) == 1 || s.OfUser || strings.HasPrefix(prefix, s.Prefix) || prefix != "" && strings.HasPrefix(s.Prefix, prefix) {
+		if len(list) == 1 || s.OfUser || strings.HasPrefix(prefix, s.Prefix) ||
+			prefix != "" && strings.HasPrefix(s.Prefix, prefix) {
 			return Subject(s)
 		}
 	}

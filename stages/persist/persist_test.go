@@ -187,7 +187,7 @@ func TestEveryAppendIsAcknowledged(t *testing.T) {
 					t.Fatalf("%d entries, %+v", len(c.Entries), c.HardState)
 				}
 				if m := r.meter.Meter().Read(); m.Items != 100 {
-					t.Fatalf("%d entries metered", m.Items)
+					t.Fatalf("%v entries metered", m.Items)
 				}
 			})
 		})

@@ -37,8 +37,8 @@
 //     observer_test.go).
 //   - Trouble ends. A member that has its data never exits by itself. Once the faults stop, it catches up with a
 //     bounded number of bytes, and sluice status finds nothing (nodes_test.go, recovery_test.go).
-//   - The incident history is true. It blames no member and no client that had no fault, and misses no minute in which a
-//     running member has failed a call (incidents_test.go).
+//   - The incident history is true. It blames no member and no client that had no fault, and misses no minute in which
+//     a running member has failed a call (incidents_test.go).
 //
 // # A failure
 //

@@ -59,7 +59,8 @@ func (s *source) askEtcd(ctx context.Context, endpoints []string) (r response) {
 	}
 	all.readQuotas(ctx)
 	c := all.describe()
-	return response{endpoint: endpoints[0], report: &admin.Cluster{Report: report.Report{Cluster: c}}, cluster: c.ID, self: c.Self}
+	whole := &admin.Cluster{Report: report.Report{Cluster: c}}
+	return response{endpoint: endpoints[0], report: whole, cluster: c.ID, self: c.Self}
 }
 
 // etcdWaitMax bounds each step of addEtcdMembers, because a firewall may hide the members' client URLs.

@@ -11,7 +11,8 @@ import (
 	"sluice/tracing/metrics"
 )
 
-// Counters describe a member, either since its start or over an interval. The fields with JSON keys are a peer protocol.
+// Counters describe a member, either since its start or over an interval. The fields with JSON keys are a peer
+// protocol.
 type Counters struct {
 	Seconds   float64                        `json:"seconds"`
 	Writes    metrics.Timing                 `json:"writes"` // requests that go through the log, from arrival to response

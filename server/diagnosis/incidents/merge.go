@@ -19,6 +19,8 @@ const (
 	plannedMax = 5 * time.Minute
 	// rejoinMax is how long it may then take to connect and catch up.
 	rejoinMax = 30 * time.Second
+	// handoverMax is how long the others may lack a leader when it stops.
+	handoverMax = 15 * time.Second
 )
 
 // mergeMinutes combines the members' views of each minute. It returns the minutes in the order of time. Each has the
@@ -105,9 +107,9 @@ func countViews(views []summary) Point {
 	return sum
 }
 
-// absence is a time in which a member is expected to be away.
+// absence is a time in which a member is expected to be away, or a moment in which it leaves or returns.
 type absence struct {
-	member   string
+	member   string // "" for such a moment, which may delay the whole cluster
 	from, to time.Time
 }
 
@@ -117,17 +119,21 @@ func plannedAbsences(events []event.Event) (list []absence) {
 		if name, stops := strings.CutSuffix(e.Text, " is stopping."); stops && e.Kind == event.Stop {
 			e.Planned = name
 		}
+		before := e.At.Add(-2 * time.Second)
 		for i, a := range list {
-			if e.Kind == event.Start && strings.HasPrefix(e.Text, a.member+" started ") && e.At.Add(rejoinMax).Before(a.to) {
+			if e.Kind == event.Start && strings.HasPrefix(e.Text, a.member+" started ") && e.At.Before(a.to) {
 				list[i].to = e.At.Add(rejoinMax)
+				list = append(list, absence{"", before, list[i].to})
 			}
 		}
 		switch {
 		case e.Planned == "":
-		case e.Kind == event.Start:
-			list = append(list, absence{e.Planned, e.At.Add(-plannedMax), e.At.Add(rejoinMax)})
+		case e.Kind == event.Start: // etcd has not announced its stop
+			list = append(list, absence{e.Planned, e.At.Add(-plannedMax), e.At.Add(rejoinMax)},
+				absence{"", e.At.Add(-time.Minute), e.At.Add(rejoinMax)})
 		default:
-			list = append(list, absence{e.Planned, e.At.Add(-2 * time.Second), e.At.Add(plannedMax)})
+			list = append(list, absence{e.Planned, before, e.At.Add(plannedMax)},
+				absence{"", before, e.At.Add(handoverMax)})
 		}
 	}
 	return list
@@ -145,7 +151,7 @@ func (a absence) explains(t report.Trouble, minute time.Time) bool {
 	case string(condition.Unreachable), string(condition.Link), string(condition.Behind), cause.Pause, cause.Network:
 		return during && slices.Contains(t.Members, a.member)
 	case cause.Leader, string(condition.NoLeader), cause.Unknown, string(condition.Slow), string(condition.FullMailbox):
-		return during
+		return during && a.member == ""
 	}
 	return false
 }

@@ -148,7 +148,9 @@ func (p Point) forReader(hideKeys bool) Point {
 }
 
 // ages matches the phrases that were true only when a text was written.
-var ages = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`,? ?(most recently )?[\d.]+ (s|min) ago`) })
+var ages = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`,? ?(most recently )?[\d.]+ (s|min) ago`)
+})
 
 func undated(text string) string { return ages().ReplaceAllString(text, "") }
 

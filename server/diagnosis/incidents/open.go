@@ -111,6 +111,12 @@ func (o *openMinute) addAccounts(r report.Report, ends bool) {
 // addHarms keeps the harms of a look if they explain more than earlier ones. Errors and pauses need no explanation, so
 // their latest account counts, and stays if its member dies.
 func (o *openMinute) addHarms(l *look, harms []report.Trouble) {
+	if o.whole { // the first seconds may have overstated the share of rejected calls
+		o.harms = slices.DeleteFunc(o.harms, func(old report.Trouble) bool {
+			found := slices.ContainsFunc(harms, func(t report.Trouble) bool { return t.Cause == old.Cause })
+			return !found && old.Cause == report.Rejections
+		})
+	}
 	counted := func(t report.Trouble) bool { return t.Rank == report.Errors || t.Rank == report.Stopped }
 	for _, t := range harms {
 		i := slices.IndexFunc(o.harms, func(old report.Trouble) bool {
@@ -280,7 +286,8 @@ func (m *MemberMinute) enter(account *report.Minute) {
 				waits = waits.Add(traffic.Timing, 1)
 			}
 		}
-		s := Stage{name, min(share(work.Batches.Seconds), 1), 1e6 * work.Batches.Mean(), 1e6 * waits.Mean(), share(waits.Seconds)}
+		busy := min(share(work.Batches.Seconds), 1)
+		s := Stage{name, busy, 1e6 * work.Batches.Mean(), 1e6 * waits.Mean(), share(waits.Seconds)}
 		roundTo(2, &s.Service, &s.Wait, &s.Queue)
 		m.Stages = append(m.Stages, s)
 	}

@@ -186,7 +186,7 @@ func (r *recorder) tick(ctx context.Context) {
 	}
 	q := statuspage.Question{Began: r.window()}
 	if ends {
-		q.Ended = max(min(wall.Sub(wall.Truncate(time.Minute)), passed), time.Nanosecond)
+		q.Ended = max(min(wall.Sub(r.open.at.Add(time.Minute)), passed), time.Nanosecond)
 	}
 	r.lookAgain = r.look(ctx, q, !starting) && ends // the new minute has that fault too
 	if ends && ctx.Err() == nil {
@@ -211,15 +211,15 @@ func (r *recorder) confirmed(c *report.Cluster) bool {
 // window returns the time that the open minute has lasted.
 func (r *recorder) window() time.Duration { return max(time.Since(r.open.began), time.Nanosecond) }
 
-// look adds a look to the open minute, and reports whether it has found a serious fault. The member is no witness of its
-// peers while it starts or stops, or just after a pause: it would report its own absence as theirs.
+// look adds a look to the open minute, and reports whether it has found a serious fault. The member is no witness of
+// its peers while it starts or stops, or just after a pause: it would report its own absence as theirs.
 func (r *recorder) look(ctx context.Context, q statuspage.Question, witness bool) bool {
 	o, rep := &r.open, r.Page.Look(ctx, q)
 	r.notePause(lookMax)
 	r.looked = true
 	c := rep.Cluster
 	witness = r.confirmed(c) && witness && ctx.Err() == nil && time.Since(r.woke) >= grace
-	o.addAccounts(rep, q.Ended > 0)
+	o.addAccounts(rep, q.Ended > 0 && q.Began-q.Ended > time.Minute-time.Second)
 	l := &look{cluster: c, keyed: r.Page.Advice(rep)}
 	for _, m := range c.Members {
 		if t := rep.Tuning[m.ID]; t != nil && t.Minute != nil {
@@ -301,7 +301,8 @@ func (r *recorder) save(encoded []byte) {
 	}
 }
 
-// publish shows the open minute to queries. It also stores the minute once calls have failed, because a crash may follow.
+// publish shows the open minute to queries. It also stores the minute once calls have failed, because a crash may
+// follow.
 func (r *recorder) publish() {
 	var encoded []byte
 	if r.open.kept != nil {

@@ -106,7 +106,8 @@ func incidentsOf(minutes []Point) []Incident {
 			worst = m
 		}
 		in, title := &list[last], *worst.Trouble
-		if in.Rank > title.Rank || title.Client == "" && in.Client != "" { // an earlier minute has said more
+		saidMore := title.Client == "" && in.Client != "" || in.Role == report.Writer && title.Role != report.Writer
+		if in.Rank > title.Rank || saidMore { // an earlier minute has the better title
 			title, title.Level = in.Trouble, worst.Trouble.Level
 		} else if m.Trouble.Rank > title.Rank {
 			title, title.Level = *m.Trouble, worst.Trouble.Level

@@ -18,7 +18,8 @@ func (a Advice) WithCommand(flags []string) Advice {
 		a.Command = etcdctlVariables(a.Change.MoveFrom, flags) + " etcdctl move-leader " + text.Quote(a.Change.MoveTo)
 		a.Keep = "Add etcdctl's certificates or root's password if it needs them. An election can move the leader again."
 	case a.Change.SetRule != "":
-		a.Command, a.Keep = TuneCommand(flags, "--set-rule", a.Change.SetRule), "To keep the rule across restarts, add --save."
+		a.Command = TuneCommand(flags, "--set-rule", a.Change.SetRule)
+		a.Keep = "To keep the rule across restarts, add --save."
 		a.Undo = TuneCommand(flags, "--remove-rule", ruleSubject(a.Change.SetRule))
 	case a.Change.RemoveRule != "":
 		a.Command = TuneCommand(flags, "--remove-rule", a.Change.RemoveRule)

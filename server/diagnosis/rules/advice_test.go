@@ -273,7 +273,9 @@ func TestAFewSlowRequestsAreJudged(t *testing.T) {
 }
 
 func TestMembersWithTheSameDirectoryShareACommand(t *testing.T) {
-	a := report.Advice{Setting: "a", Recommended: "1"}.WithSteps([]report.Location{{"m1", "/data"}, {"m2", "/my data"}, {"m3", "/data"}})
+	a := report.Advice{Setting: "a", Recommended: "1"}.WithSteps([]report.Location{
+		{Name: "m1", DataDir: "/data"}, {Name: "m2", DataDir: "/my data"}, {Name: "m3", DataDir: "/data"},
+	})
 	text := strings.Join(strings.Fields(a.Text()), " ")
 	for _, want := range []string{
 		"of m1, m3, as root or the member's user: sluice tune --data-dir /data a=1",

@@ -8,6 +8,8 @@ import (
 	"sluice/server/diagnosis/report"
 )
 
+const volumeAlarmText = "Alarm NOSPACE is raised because too few voters have disk space."
+
 const noSpaceEffect = "The cluster rejects puts and lease grants; reads, deletes and compaction still work."
 
 // alarms returns one finding for each kind of alarm, however many members have raised it.
@@ -22,7 +24,7 @@ func (c status) alarms() (found []condition.Condition) {
 		found = append(found, f.See(runbook).Run(c.etcdctl("endpoint hashkv --cluster -w table")))
 	}
 	if slices.Contains(c.raisedBy("NOSPACE"), volumeAlarm) {
-		f := condition.Alarm.Bad("Alarm NOSPACE is raised because too few voters have disk space. %s "+
+		f := condition.Alarm.Bad(volumeAlarmText+" %s "+
 			"The alarm ends by itself once the volumes have room.", noSpaceEffect)
 		found = append(found, f.See("a-volume-is-nearly-full"))
 	}

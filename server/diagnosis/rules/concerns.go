@@ -32,7 +32,8 @@ func (c *cluster) withRejections(d *diagnosis) *diagnosis {
 		return d
 	}
 	r := &diagnosis{
-		kind: cause.Clients, concern: report.Rejections, fact: stating("%s", clause), cure: "The clients' errors have the details.",
+		kind: cause.Clients, concern: report.Rejections, fact: stating("%s", clause),
+		cure: "The clients' errors have the details.",
 	}
 	if !d.rare {
 		r.cure = "No call is slow. " + r.cure

@@ -114,7 +114,8 @@ func (o Own) quorum() []condition.Condition {
 
 func (o Own) mailboxes() (found []condition.Condition) {
 	for _, b := range o.Mailboxes {
-		fill := max(counters.Ratio(float64(b.Depth), float64(b.Capacity)), counters.Ratio(float64(b.Bytes), float64(b.BytesMax)))
+		fill := max(counters.Ratio(float64(b.Depth), float64(b.Capacity)),
+			counters.Ratio(float64(b.Bytes), float64(b.BytesMax)))
 		switch oldest := fromMicros(b.Oldest); {
 		case b.Capacity > TinyMailbox && fill >= FullMailboxShare:
 			found = append(found, condition.FullMailbox.Bad("Mailbox %s on {member} is full.", b.Name))

@@ -20,7 +20,8 @@ var requestGates = []struct {
 	setting, remedy string
 }{
 	{gates.VolumeReserve, cause.Disk, "", "Its volume is nearly full: free space, or compact and defragment."},
-	{gates.PrefixQuota, cause.Setting, "admission-shares", "A prefix is close to its quota: delete keys, or relax the rule."},
+	{gates.PrefixQuota, cause.Setting, "admission-shares",
+		"A prefix is close to its quota: delete keys, or relax the rule."},
 	{gates.NotReady, cause.Leader, "", "No setting will help: the member was still joining the cluster."},
 	{gates.PasswordSlots, cause.CPU, "", moreCores + "let clients reuse their tokens."},
 	{gates.Decompression, cause.CPU, "", moreCores + "turn off compression in the clients."},

@@ -84,7 +84,8 @@ func (c status) behind() (found []condition.Condition) {
 		}
 		if lag := float64(leader.Raft.Applied) - float64(m.Figures.Raft.Applied); lag > recent {
 			found = append(found, condition.About(m.ID, m.Name, condition.Behind.Warn(
-				"{member} is %.0f entries, and more than %s, behind the leader.", lag, calls.Duration(math.Floor(leader.Window))))...)
+				"{member} is %.0f entries, and more than %s, behind the leader.",
+				lag, calls.Duration(math.Floor(leader.Window))))...)
 		}
 	}
 	return found

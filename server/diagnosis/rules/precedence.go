@@ -13,7 +13,8 @@ import (
 
 // bottlenecks has the kinds of findings that are a kind of bottleneck too. Any other is Unknown.
 var bottlenecks = map[condition.Kind]string{
-	condition.NoLeader: cause.Leader, condition.Alarm: cause.Alarm, condition.Quota: cause.Capacity, condition.Volume: cause.Capacity,
+	condition.NoLeader: cause.Leader, condition.Alarm: cause.Alarm,
+	condition.Quota: cause.Capacity, condition.Volume: cause.Capacity,
 }
 
 // stopsClients reports whether a finding can stop some clients without any sign in the members' records.
@@ -58,9 +59,12 @@ func afterWarning(a report.Advice, f condition.Condition) report.Advice {
 }
 
 // afterProblem puts the first of some findings before the advice.
-func afterProblem(a report.Advice, first condition.Condition, found []condition.Condition, members []Member) report.Advice {
+func afterProblem(
+	a report.Advice, first condition.Condition, found []condition.Condition, members []Member,
+) report.Advice {
 	kind := bottlenecks[first.Kind]
-	if kind != cause.Leader && slices.ContainsFunc(found, func(f condition.Condition) bool { return f.Kind == condition.Alarm }) {
+	isAlarm := func(f condition.Condition) bool { return f.Kind == condition.Alarm }
+	if kind != cause.Leader && slices.ContainsFunc(found, isAlarm) {
 		kind = cause.Alarm
 	}
 	summary := text.Printable(first.Text)

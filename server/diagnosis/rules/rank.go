@@ -258,7 +258,8 @@ func (c *cluster) matters(s suspect) bool {
 	case s.kind == cause.Network:
 		return loaded && 2*s.seconds >= requests.Seconds
 	}
-	return s.kind != cause.Unknown && s.seconds >= 2*significant*requests.Seconds && (s.kind != cause.Pause || m.Paused.Count > 1)
+	return s.kind != cause.Unknown && s.seconds >= 2*significant*requests.Seconds &&
+		(s.kind != cause.Pause || m.Paused.Count > 1)
 }
 
 // member returns the named member, with empty meters if it has reported none.

@@ -100,7 +100,7 @@ func TestAdviceGivesTheCommandThatHelps(t *testing.T) {
 		if a.Command != want || !slices.Equal(a.Members, []string{"m1"}) {
 			t.Errorf("want %s:\n%s", want, a.Text())
 		}
-		if steps := a.WithSteps([]report.Location{{"m1", "/data"}}).Steps; (steps == nil) != strings.Contains(want, "etcdctl") {
+		if steps := a.WithSteps([]report.Location{{Name: "m1", DataDir: "/data"}}).Steps; (steps == nil) != strings.Contains(want, "etcdctl") {
 			t.Errorf("%s has the steps %v", want, steps)
 		}
 	}

@@ -321,7 +321,7 @@ func TestBatchSettingIsNamedOnlyIfItMakesBatchesSmall(t *testing.T) {
 
 func TestACommandIsPrintedOnce(t *testing.T) {
 	raise := report.Advice{Setting: "a", Recommended: "1"}
-	for want, a := range map[int]report.Advice{0: raise, 1: raise.WithSteps([]report.Location{{"m1", "/data"}})} {
+	for want, a := range map[int]report.Advice{0: raise, 1: raise.WithSteps([]report.Location{{Name: "m1", DataDir: "/data"}})} {
 		if got := strings.Count(a.Text(), "Run"); got != want {
 			t.Errorf("want %d commands:\n%s", want, a.Text())
 		}

@@ -52,7 +52,8 @@ func (c *cluster) remainder() *diagnosis {
 	case len(suspects) > 0:
 		d = c.describeFirst(suspects)
 		d.rare = suspects[0].slow.Seconds < slowSecondsMin
-		d.cure, d.change.SetRule, d.change.MoveTo = "Act only if that recurs.", "", "" // the present load shows no need for a cure
+		// The present load shows no need for a cure.
+		d.cure, d.change.SetRule, d.change.MoveTo = "Act only if that recurs.", "", ""
 	case changed && math.Abs(failed.Age-election.Age) < 1 && failed.Count > 0:
 		d = c.describeChange(election)
 	case failed.Count > 0 && c.restart(failed.Age) != nil:

@@ -146,7 +146,8 @@ const efficientSyncBytes = 256 << 10
 // batches small saturates them too, by the fixed cost of each batch, and raising such a limit does help. A
 // mailbox of batches makes them larger instead.
 func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
-	if r := c.resource(); r == "" || r == cause.Network || l.throttles(m) || l.setting == "flight-bytes" && c.waitsForSyncs(m) {
+	r := c.resource()
+	if r == "" || r == cause.Network || l.throttles(m) || l.setting == "flight-bytes" && c.waitsForSyncs(m) {
 		return false
 	}
 	wal := m.Meters.Stages["persist"]
@@ -175,7 +176,8 @@ func (c *cluster) windowLimitsSyncs(writer Member) bool {
 		wal := m.Meters.Stages["persist"]
 		inFlight := max(float64(window), counters.Ratio(wal.Bytes, wal.Items)) // a single request may exceed the window
 		backlog := max(m.Meters.Gates["raft-unsynced-bytes"].Closed, m.Meters.Gates["batch-persist-bytes"].Closed)
-		return counters.Ratio(wal.Bytes, wal.Disk.Count) > margin*inFlight || counters.Ratio(backlog, m.Meters.Seconds) >= significant
+		return counters.Ratio(wal.Bytes, wal.Disk.Count) > margin*inFlight ||
+			counters.Ratio(backlog, m.Meters.Seconds) >= significant
 	})
 }
 

@@ -17,7 +17,9 @@ var table = struct {
 	// harms are what the clients have suffered in a minute. All that hold open an incident.
 	harms []func(minute) []report.Trouble
 }{
-	own: []func(Own) []condition.Condition{Own.rejections, Own.lateWatchers, Own.stages, Own.quorum, Own.mailboxes, Own.calls},
+	own: []func(Own) []condition.Condition{
+		Own.rejections, Own.lateWatchers, Own.stages, Own.quorum, Own.mailboxes, Own.calls,
+	},
 	faults: []func(status) []condition.Condition{
 		status.quorum, status.alarms, status.quota, status.prefixQuotas, status.archiveLag, status.differences,
 		status.absences, status.behind, status.reported,

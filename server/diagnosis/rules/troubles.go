@@ -24,13 +24,13 @@ type minute struct {
 	timed  metrics.Timing // the calls that can be slow
 	usual  float64
 	counts []*report.Minute
-	paused map[string]metrics.Timing // by member name
+	paused map[string]float64 // the longest pause, by member name
 }
 
 // Harms returns what the clients have suffered in the minute of a report. usual is the mean time of a call in earlier
 // minutes, or 0. Each member is the authority on its own calls, so any member may judge them at any time.
 func Harms(r report.Report, usual float64) (found []report.Trouble) {
-	m := minute{status: status{r.Cluster}, usual: usual, paused: map[string]metrics.Timing{}}
+	m := minute{status: status{r.Cluster}, usual: usual, paused: map[string]float64{}}
 	members := membersOf(r, report.Report{})
 	for i, member := range members {
 		t := r.Tuning[member.ID]
@@ -39,8 +39,8 @@ func Harms(r report.Report, usual float64) (found []report.Trouble) {
 			continue
 		}
 		m.counts, m.timed = append(m.counts, t.Minute), m.timed.Add(t.Minute.Counters.Requests(), 1)
-		if !t.Minute.Counters.StarvedWhilePaused() {
-			m.paused[member.Name] = t.Minute.Counters.Paused
+		if c := &t.Minute.Counters; !c.StarvedWhilePaused() {
+			m.paused[member.Name] = max(m.paused[member.Name], c.Paused.Mean(), c.Calls.Total(calls.Paused).Longest())
 		}
 	}
 	m.cluster = newCluster(members)
@@ -58,9 +58,8 @@ func (m minute) pauses() []report.Trouble {
 	var names []string
 	var longest float64
 	for _, name := range slices.Sorted(maps.Keys(m.paused)) {
-		pause := max(m.paused[name].Mean(), m.member(name).Calls.Total(calls.Paused).Longest())
-		if pause >= 1 {
-			names, longest = append(names, name), max(longest, pause)
+		if m.paused[name] >= 1 {
+			names, longest = append(names, name), max(longest, m.paused[name])
 		}
 	}
 	if names == nil {
@@ -112,10 +111,12 @@ func (m minute) refusals() []report.Trouble {
 		Level: m.errorLevel(refused.Count), Cause: cause.Setting, Rank: report.Errors,
 		Text: "Calls were refused: " + refused.Name + ".",
 	}
+	byRule := refused.Name == string(calls.ReadLimit)
 	if d := m.refusalsFrom(1); d != nil {
 		t.Text += " " + d.title()
+		byRule = byRule || d.setting == SharesSetting
 	}
-	if rule := m.mostErrors().Rule; strings.HasPrefix(rule, "user=") { // any other names a key
+	if rule := m.mostErrors().Rule; byRule && strings.HasPrefix(rule, "user=") { // any other names a key
 		t.Text += " The rule is " + text.Printable(rule) + "."
 	}
 	return m.affecting(t, refused.Count)
@@ -129,6 +130,9 @@ func (m minute) rejections() []report.Trouble {
 	t := report.Trouble{
 		Level: condition.Warn, Cause: report.Rejections, Rank: report.Errors,
 		Text: "Many attempts were rejected: " + rejected.Name + ".",
+	}
+	if names := m.called(calls.Rejected); len(names) == 1 && m.serving() > 1 {
+		t.Text += " Only " + names[0] + " rejected any."
 	}
 	if by := m.compactor(); by != "" && rejected.Name == string(calls.Compacted) {
 		t.Text += " The history was compacted by " + by + "."
@@ -161,10 +165,10 @@ func (m minute) delays() []report.Trouble {
 	switch {
 	case failed.Count >= errorsMin, failed.Count > 0 && (!timeouts || slow.Count > 0):
 		t.Level = m.errorLevel(failed.Count)
-		t.Text = fmt.Sprintf("Calls to %s failed, mostly with %s.", m.called(calls.Failed), failed.Name)
+		t.Text = fmt.Sprintf("Calls to %s failed, mostly with %s.", text.List(m.called(calls.Failed)), failed.Name)
 		known = known && (delayed || d.kind == cause.Leader || d.restart)
 	case slow.Seconds >= 1 && (slow.Count >= feltShare*m.timed.Count || slow.Longest() > 2*StuckAbove.Seconds()):
-		t.Text = fmt.Sprintf("Calls to %s were slow, for no clear reason.", m.called(calls.Slow))
+		t.Text = fmt.Sprintf("Calls to %s were slow, for no clear reason.", text.List(m.called(calls.Slow)))
 	case d.concern == report.UnfeltDisk:
 		t.Rank, t.Cause, t.Members, t.Text = report.Impaired, cause.Disk, d.members, d.title()
 		return []report.Trouble{t}
@@ -193,13 +197,22 @@ func (m minute) delays() []report.Trouble {
 }
 
 // called lists the members whose calls have had an outcome.
-func (m minute) called(outcome calls.Outcome) string {
-	var names []string
+func (m minute) called(outcome calls.Outcome) (names []string) {
 	for _, member := range m.members {
 		if member.Calls != nil && member.Calls.Total(outcome).Count > 0 {
 			names = append(names, member.Name)
 		}
 	}
 	slices.Sort(names)
-	return text.List(names)
+	return names
+}
+
+// serving counts the members that have had calls.
+func (m minute) serving() (n int) {
+	for _, counts := range m.counts {
+		if counts.Counters.Calls.Count > 0 {
+			n++
+		}
+	}
+	return n
 }

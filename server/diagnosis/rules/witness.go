@@ -68,6 +68,7 @@ func Faults(r report.Report, found []condition.Condition) (list []report.Trouble
 			continue
 		case f.Kind == condition.PrefixQuota && f.Level == condition.Bad:
 			t.Rank = report.Stopped
+		case strings.HasPrefix(f.Text, volumeAlarmText): // any program may have filled the volumes
 		case f.Kind == condition.Quota, f.Kind == condition.Alarm && strings.Contains(f.Text, "NOSPACE"):
 			t.Client, t.Prefix, t.Role = mainWriter(r)
 		}

@@ -34,7 +34,8 @@ func (p *Pipeline) figures(w counters.Window, withKeys bool) *report.Figures {
 	rates{p.cfg, long, w.Last(shortWindow).Total(), w.End()}.fill(f)
 	own := rules.Own{Figures: f, Calls: long.Calls, LatestCalls: w.Last(longWindow / 2).Total().Calls}
 	f.Conditions = []condition.Condition{}
-	for _, c := range condition.About(text.Hex(p.cfg.Self), p.name(), append(p.cfg.Conditions.List(), own.Conditions()...)...) {
+	all := append(p.cfg.Conditions.List(), own.Conditions()...)
+	for _, c := range condition.About(text.Hex(p.cfg.Self), p.name(), all...) {
 		if withKeys {
 			c = c.Reveal()
 		}

@@ -79,7 +79,8 @@ const (
 	Undelivered // responses do not reach a client
 )
 
-// Symptoms returns those that this member's counters have shown since the previous call. It is much cheaper than a Look.
+// Symptoms returns those that this member's counters have shown since the previous call. It is much cheaper than a
+// Look.
 func (p *Pipeline) Symptoms() Symptoms { return Symptoms(p.symptoms.Swap(0)) }
 
 func symptomsOf(oldest, before, now *counters.Counters) (found Symptoms) {
@@ -95,7 +96,8 @@ func symptomsOf(oldest, before, now *counters.Counters) (found Symptoms) {
 	add(SlowCalls, record.Troubled())
 	add(Rejections, rejected || record.Conflicts > max(record.Writes/2, 10))
 	add(Delays, mean(before.Requests(), now.Requests()) > 2*mean(oldest.Requests(), before.Requests())+delayMin)
-	add(LateEvents, now.Behind > before.Behind || mean(before.Mailboxes["watch"].Timing, now.Mailboxes["watch"].Timing) > lateMin)
+	add(LateEvents, now.Behind > before.Behind ||
+		mean(before.Mailboxes["watch"].Timing, now.Mailboxes["watch"].Timing) > lateMin)
 	for name, g := range now.Gates {
 		add(ClosedGate, !counters.ClosesByChoice(name) && g.Closed-before.Gates[name].Closed > closedMin)
 	}

@@ -93,7 +93,9 @@ func (p *Pipeline) tuning(q Question, latest counters.Window) *report.Tuning {
 
 // Slowest returns up to SlowestMax different requests, the slowest first. It reorders records.
 func Slowest(records []tracing.Record) []tracing.Record {
-	slices.SortFunc(records, func(a, b tracing.Record) int { return cmp.Or(cmp.Compare(b.Took, a.Took), a.At.Compare(b.At)) })
+	slices.SortFunc(records, func(a, b tracing.Record) int {
+		return cmp.Or(cmp.Compare(b.Took, a.Took), a.At.Compare(b.At))
+	})
 	records = slices.CompactFunc(records, func(a, b tracing.Record) bool { return a.Took == b.Took && a.At.Equal(b.At) })
 	return records[:min(len(records), SlowestMax)]
 }

@@ -50,12 +50,11 @@ type sendState struct {
 
 // delivery is the state of a connection with pending output.
 type delivery struct {
-	client  calls.Client
-	last    sendState
-	since   time.Time // the first look after the last progress
-	seen    time.Time // the last look at the open connection
-	heard   time.Time // the last look that found new segments without progress; zero if none has
-	expired bool      // it has been reported for silentMax as the only host, and is silent
+	client calls.Client
+	last   sendState
+	since  time.Time // the first look after the last progress
+	seen   time.Time // the last look at the open connection
+	heard  time.Time // the last look that found new segments without progress; zero if none has
 }
 
 // NewDeliveries returns a Deliveries without connections.
@@ -156,7 +155,7 @@ func (p *delivery) update(now time.Time, state sendState) bool {
 	case !state.waiting || !p.last.waiting || state.ackedBytes != p.last.ackedBytes:
 		*p = delivery{client: p.client, since: now}
 	case state.segmentsIn != p.last.segmentsIn:
-		p.heard, p.expired = now, false
+		p.heard = now
 	}
 	p.last, p.seen = state, now
 	return state.waiting || state.blocked
@@ -166,19 +165,16 @@ func (p *delivery) stuck() bool { return p.seen.Sub(p.since) >= stuckMin }
 
 // judge describes the stuck connections.
 func (d *Deliveries) judge(now time.Time) []condition.Condition {
-	var stuck []*delivery
-	hosts := map[string]bool{}
+	clients, hosts, alive := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	var longest time.Duration
 	for _, p := range d.pending {
-		if p.stuck() && !p.expired {
-			stuck, hosts[p.client.Host] = append(stuck, p), true
-		}
-	}
-	clients, longest, alive := map[string]bool{}, time.Duration(0), false
-	for _, p := range stuck {
 		heard := !p.heard.IsZero() && now.Sub(p.heard) <= silentMax
-		p.expired = len(hosts) == 1 && !heard && now.Sub(p.since) > silentMax
-		if !p.expired {
-			clients[p.client.String()], longest, alive = true, max(longest, p.seen.Sub(p.since)), alive || heard
+		if !p.stuck() || !heard && now.Sub(p.since) > silentMax {
+			continue
+		}
+		clients[p.client.String()], hosts[p.client.Host], longest = true, true, max(longest, p.seen.Sub(p.since))
+		if heard {
+			alive[p.client.Host] = true
 		}
 	}
 	if len(clients) == 0 {
@@ -191,9 +187,11 @@ func (d *Deliveries) judge(now time.Time) []condition.Condition {
 	c := condition.Undelivered.Warn("The responses of {member} have not reached %s for %s.",
 		text.List(names), calls.Duration(longest.Round(time.Second).Seconds()))
 	switch {
-	case len(hosts) > 1:
+	case len(alive) > 1:
 		c.Level, c.Rank = condition.Bad, 1
-	case alive:
+	case len(hosts) > 1: // they may have failed together
+		c.Rank = 1
+	case len(alive) == 1:
 		c.Text, c.Rank = c.Text+" That host's packets still arrive.", 1
 	default:
 		c.Text += " That host is silent and may be down, so this is reported only for a minute."

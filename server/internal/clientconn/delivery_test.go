@@ -60,17 +60,22 @@ func TestSilentHostIsReportedForAMinuteAndAgainIfItSpeaks(t *testing.T) {
 	d.expect(2*time.Second, "", 0)
 }
 
-func TestSeveralHostsAreAProblemUnlessOneFellSilentLongAgo(t *testing.T) {
+func TestSeveralHostsAreAProblemOnlyIfTheyAreAlive(t *testing.T) {
 	d := newDeliveryTest(t)
 	d.write("a", sendState{waiting: true})
 	d.expect(2*time.Minute, "", 0)
-	d.write("b", sendState{waiting: true})
+	b := d.write("b", sendState{waiting: true})
 	d.write("b", sendState{waiting: true})
 	d.expect(6*time.Second, "warn: The responses of {member} have not reached b for", 0)
-	for _, host := range []string{"c", "d", "e", "f"} {
+	c := d.write("c", sendState{waiting: true})
+	for _, host := range []string{"d", "e", "f"} {
 		d.write(host, sendState{waiting: true})
 	}
-	d.expect(2*time.Minute, "bad: The responses of {member} have not reached b, c, d and 2 more for", 1)
+	d.expect(6*time.Second, "warn: The responses of {member} have not reached b, c, d and 2 more for", 1)
+	d.expect(2*time.Minute, "", 0)
+	b.segmentsIn++
+	c.segmentsIn++
+	d.expect(2*time.Second, "bad: The responses of {member} have not reached b and c for", 1)
 }
 
 func TestConditionOutlastsItsConnection(t *testing.T) {

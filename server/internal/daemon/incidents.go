@@ -64,7 +64,7 @@ func (d *Daemon) recordIncidents(ctx context.Context) {
 }
 
 func (d *Daemon) stopEvent() event.Event {
-	if d.member.Err() != nil {
+	if !isOrderly(d.member.Err()) {
 		return event.New(event.Stop, "{member} cannot go on, and stops. Its log has the reason.")
 	}
 	return event.New(event.Stop, "{member} is stopping.")

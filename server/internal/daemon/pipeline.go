@@ -116,7 +116,8 @@ func (d *Daemon) database() counters.Reading {
 	view := d.member.View()
 	defer view.Release()
 	return counters.Reading{
-		Size: size, Quota: max(quota, 0), CompactRevision: view.KV.CompactRevision(), LowVolume: errorText(d.member.LowSpace()),
+		Size: size, Quota: max(quota, 0), CompactRevision: view.KV.CompactRevision(),
+		LowVolume:      errorText(d.member.LowSpace()),
 		AutoCompaction: d.cfg.AutoCompactionRetention > 0 || d.cfg.AutoCompactionMode == config.ModeQuota,
 	}
 }

@@ -36,10 +36,15 @@ func (d *Daemon) recordStart() {
 
 // recordStop takes the error with which the member has ended. A failure counts as a crash.
 func (d *Daemon) recordStop(failure error) {
-	if failure != nil && !errors.Is(failure, repair.ErrRestart) && !errors.Is(failure, leadership.ErrRemoved) {
+	if !isOrderly(failure) {
 		return
 	}
 	if err := crashes.Stop(d.cfg.DataDir); err != nil {
 		d.log.Warn("cannot record the orderly stop, so it will count as a crash", zap.Error(err))
 	}
+}
+
+// isOrderly reports whether a member that has ended with an error, or with nil, has stopped on purpose.
+func isOrderly(failure error) bool {
+	return failure == nil || errors.Is(failure, repair.ErrRestart) || errors.Is(failure, leadership.ErrRemoved)
 }
