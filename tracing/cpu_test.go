@@ -59,8 +59,8 @@ func TestAnIdleProcessReadsTheKernelLessOften(t *testing.T) {
 		used, age time.Duration // since the kernel's counters were read
 		due       bool
 	}{
-		"idle":          {used: 19 * ms, age: 4900 * ms},
-		"busy":          {used: 20 * ms, age: 100 * ms, due: true},
+		"idle":          {used: 99 * ms, age: 4900 * ms},
+		"busy":          {used: 100 * ms, age: 100 * ms, due: true},
 		"idle for long": {age: 5000 * ms, due: true},
 	} {
 		now := CPU{Wall: time.Hour, Used: time.Minute}

@@ -74,7 +74,7 @@ func TestStatusNamesAForgottenRuleAndHowToRemoveIt(t *testing.T) {
 		}
 	}
 	eventually(t, func(context.Context) error {
-		out, err := runSluice(t, "status", "--data-dir", d.Dir)
+		out, err := runSluice(t, "status", "--advice", "--data-dir", d.Dir)
 		if !strings.Contains(out, "--remove-rule user=app") {
 			return errors.Join(errors.New(out), err)
 		}

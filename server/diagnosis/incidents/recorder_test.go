@@ -107,7 +107,8 @@ func TestIncidentOutlastsItsCauseAndARestartOfEveryMember(t *testing.T) {
 		wait.Advance(70 * time.Second)
 		got := c.members[0].since(time.Hour)
 		want := report.Trouble{
-			Level: condition.Warn, Cause: "rejections", Text: "Many attempts were rejected: lease not found.",
+			Level: condition.Warn, Cause: "rejections",
+			Text:   "Many attempts were rejected: lease not found. Only m3 rejected any.",
 			Client: "the user batch at h", Prefix: `"/secret/"`, Role: report.Affected, Rank: report.Errors,
 		}
 		if len(got.Incidents) != 1 || fmt.Sprint(got.Incidents[0].Trouble) != fmt.Sprint(want) ||
