@@ -60,7 +60,7 @@ func TestHistoryNamesTheWriterThatFilledTheDatabase(t *testing.T) {
 	}
 }
 
-func TestStatusNamesAForgottenRuleAndHowToRemoveIt(t *testing.T) {
+func TestAdviceNamesAForgottenRuleAndHowToRemoveIt(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	d := startCluster(t, testkit.Sluice(t)).Members[0]
@@ -74,7 +74,7 @@ func TestStatusNamesAForgottenRuleAndHowToRemoveIt(t *testing.T) {
 		}
 	}
 	eventually(t, func(context.Context) error {
-		out, err := runSluice(t, "status", "--advice", "--data-dir", d.Dir)
+		out, err := runSluice(t, "tune", "--advise", "--data-dir", d.Dir)
 		if !strings.Contains(out, "--remove-rule user=app") {
 			return errors.Join(errors.New(out), err)
 		}
