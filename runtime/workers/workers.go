@@ -21,7 +21,6 @@ import (
 	"sluice/runtime/workers/archive"
 	"sluice/runtime/workers/autodefrag"
 	"sluice/runtime/workers/fence"
-	"sluice/runtime/workers/integrity"
 	"sluice/runtime/workers/repair"
 	"sluice/runtime/workers/roles"
 	"sluice/runtime/workers/scrub"
@@ -137,7 +136,7 @@ type Set struct {
 	clusterID uint64
 	Board     *announce.Board
 	Fence     *fence.Fence
-	Integrity *integrity.Guard
+	Integrity *fence.Guard
 	// archiving is nil without an archive URL. BuildArchive completes it.
 	archiving *archive.Config
 

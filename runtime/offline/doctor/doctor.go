@@ -20,7 +20,6 @@ import (
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/retired"
 	"sluice/runtime/workers/fence"
-	"sluice/runtime/workers/integrity"
 	"sluice/runtime/workers/repair"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/snap"
@@ -200,7 +199,7 @@ func (e *examiner) readMarkers(c bootstrap.Config) {
 	}
 	e.retired, e.retiredPath = mark.Reason(), mark.Path()
 
-	known, err := integrity.Read(c.SnapDir)
+	known, err := fence.ReadChanged(c.SnapDir)
 	if err != nil {
 		e.changedValuesErr = err
 	} else if e.fence == nil || e.fence.Reason != fence.Repaired { // otherwise the list describes the old database

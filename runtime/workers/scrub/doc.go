@@ -9,7 +9,7 @@
 //
 // The verdict also holds the next position, so any member can continue the pass when it becomes leader. Members that
 // cannot be compared check their own data, which needs no entries and leads to no verdict. A member that fails its own
-// check is also reported to package integrity, which may fence it as a precaution.
+// check is also reported to its fence.Guard, which may fence it as a precaution.
 //
 // Invariant: while the membership does not change, verdicts leave a majority of the voters unfenced. A fence needs a
 // majority that was unfenced when it answered the round, and a member ignores a verdict once it has answered a later

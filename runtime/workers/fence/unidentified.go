@@ -1,4 +1,4 @@
-package integrity
+package fence
 
 import (
 	"slices"
@@ -7,7 +7,6 @@ import (
 
 	"sluice/internal/changed"
 	"sluice/internal/condition"
-	"sluice/runtime/workers/fence"
 )
 
 // unidentifiedDetail is the detail of the fence for a mismatch with the stored sum.
@@ -41,7 +40,7 @@ func (g *Guard) FenceUnidentified() {
 	switch listed := slices.ContainsFunc(g.Known(), changed.Value.Unidentified); {
 	case !ok:
 	case listed && !fenced:
-		g.cfg.Fence.Raise(fence.Disputed, unidentifiedDetail)
+		g.cfg.Fence.Raise(Disputed, unidentifiedDetail)
 	case !listed && fenced && len(others) == 0 && marker.Detail == unidentifiedDetail:
 		if err := g.cfg.Fence.Lift("the data has been accepted"); err != nil {
 			g.env.Log.Error("cannot lift the fence; a scrub pass will try again", zap.Error(err))

@@ -1,4 +1,4 @@
-package integrity
+package fence
 
 import (
 	"testing"
@@ -13,13 +13,13 @@ func TestSnapshotWithAWrongSumFencesUntilItIsConfirmedOrReplaced(t *testing.T) {
 	} {
 		cluster := newCluster(t, 3)
 		m := cluster[0]
-		cluster[1].seen, cluster[2].seen = Down, Damaged
+		cluster[1].seen, cluster[2].seen = VoterDown, VoterDamaged
 		m.Summed(1, 2)
 		m.Matches() // as after every installed snapshot
 		for range behindReviews + 1 {
 			m.tick()
 		}
-		if saved, err := Read(m.cfg.SnapDir); err != nil || len(saved) != 1 || !m.marker.Precautionary() {
+		if saved, err := ReadChanged(m.cfg.SnapDir); err != nil || len(saved) != 1 || !m.marker.Precautionary() {
 			t.Fatalf("got the list %v, %v and the fence %q, want one value and a precaution", saved, err, m.marker)
 		}
 		resolve(m)

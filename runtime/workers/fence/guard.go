@@ -1,16 +1,4 @@
-// Package integrity acts on stored values that no longer match their checksums.
-//
-// The store never serves such a value. This package names it in the log, and remembers it across restarts, because a
-// start computes the checksums from the file. It fences the member while another voter can serve in its place. A member
-// without one keeps serving its sound keys, so that the bad one can be overwritten or deleted. A value is forgotten
-// once no read can reach it, or it is sound again.
-//
-// Any other difference between the database and the index, such as a changed key, fences the member on the same
-// condition. It is forgotten after a clean scrub pass or a received snapshot. Only its fence survives a restart.
-//
-// Damage from before a start shows as a mismatch with the database's sum of checksums, which names no value. The member
-// is then fenced until a scrub pass has compared it with other voters, or the operator accepts or replaces the data.
-package integrity
+package fence
 
 import (
 	"bytes"
@@ -28,7 +16,6 @@ import (
 	"sluice/internal/changed"
 	"sluice/internal/condition"
 	"sluice/internal/datadir"
-	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/worker"
 )
 
@@ -45,19 +32,19 @@ const (
 	differsDetail = "the database differs from the state in memory"
 )
 
-// Fence is the member's fence.
-type Fence interface {
-	Marker() (m fence.Marker, fenced bool)
-	Raise(reason fence.Reason, detail string)
+// fencer is the member's fence.
+type fencer interface {
+	Marker() (m Marker, fenced bool)
+	Raise(reason Reason, detail string)
 	Lift(detail string) error
 }
 
-// Config connects a Guard to its member. The functions must not wait for apply.
-type Config struct {
+// GuardConfig connects a Guard to its member. The functions must not wait for apply.
+type GuardConfig struct {
 	SnapDir string
-	Fence   Fence
+	Fence   fencer
 	// Voters returns the states of the other voters. ok is false while the membership is unknown.
-	Voters func() (others []Peer, ok bool)
+	Voters func() (others []Voter, ok bool)
 	// Announce tells the peers how many changed values the member has.
 	Announce func(count int)
 	// CleanSince returns when the latest clean scrub pass began.
@@ -67,7 +54,7 @@ type Config struct {
 // Guard implements changed.Observer and changed.Auditor.
 type Guard struct {
 	env worker.Env
-	cfg Config
+	cfg GuardConfig
 
 	known atomic.Pointer[[]changed.Value] // replaced under mu, never modified
 
@@ -80,18 +67,18 @@ type Guard struct {
 
 var _ changed.Auditor = (*Guard)(nil)
 
-// Read returns the changed values that a member has recorded in its snapshot directory.
-func Read(snapDir string) (known []changed.Value, err error) {
+// ReadChanged returns the changed values that a member has recorded in its snapshot directory.
+func ReadChanged(snapDir string) (known []changed.Value, err error) {
 	if _, err := datadir.ReadJSON(snapDir, fileName, &known); err != nil {
 		return known, fmt.Errorf("read %s: %w", fileName, err)
 	}
 	return known, nil
 }
 
-// Open returns the Guard of the member env, with the values that earlier runs have found.
-func Open(env worker.Env, cfg Config) *Guard {
+// OpenGuard returns the Guard of the member env, with the values that earlier runs have found.
+func OpenGuard(env worker.Env, cfg GuardConfig) *Guard {
 	g := &Guard{env: env, cfg: cfg}
-	known, err := Read(cfg.SnapDir)
+	known, err := ReadChanged(cfg.SnapDir)
 	if err != nil {
 		env.Log.Error("cannot read the list of changed values; they may be served", zap.Error(err),
 			zap.String("path", g.path()))
@@ -170,8 +157,8 @@ func sameRecord(v changed.Value) func(changed.Value) bool {
 
 // Decided implements changed.Observer. Any key may now differ from the other voters', so only they can lift this fence.
 func (g *Guard) Decided(v changed.Value) {
-	if others, _ := g.cfg.Voters(); slices.ContainsFunc(others, Peer.intact) {
-		g.cfg.Fence.Raise(fence.DataDiffers, fmt.Sprintf("a write depended on the changed value of revision %d",
+	if others, _ := g.cfg.Voters(); slices.ContainsFunc(others, Voter.intact) {
+		g.cfg.Fence.Raise(DataDiffers, fmt.Sprintf("a write depended on the changed value of revision %d",
 			v.Revision))
 	}
 }
@@ -219,21 +206,21 @@ func (g *Guard) adjustFence() {
 	others, ok := g.cfg.Voters()
 	marker, fenced := g.cfg.Fence.Marker()
 	// After a restart, the index agrees with a damaged file, so only a comparison with the peers can lift that fence.
-	ours := fenced && marker.Reason == fence.Damaged &&
+	ours := fenced && marker.Reason == Damaged &&
 		(strings.HasPrefix(marker.Detail, fenceDetail) || marker.Detail == differsDetail && !g.differsAt.IsZero())
-	known, replaceable := g.Known(), slices.Contains(others, Sound)
+	known, replaceable := g.Known(), slices.Contains(others, VoterSound)
 	var lift string
 	switch {
 	case !ok:
 	case !fenced && replaceable && g.differs:
-		g.cfg.Fence.Raise(fence.Damaged, differsDetail)
+		g.cfg.Fence.Raise(Damaged, differsDetail)
 	case !fenced && replaceable && len(known) > 0 && known[0].Unidentified():
-		g.cfg.Fence.Raise(fence.Disputed, unidentifiedDetail)
+		g.cfg.Fence.Raise(Disputed, unidentifiedDetail)
 	case !fenced && replaceable && len(known) > 0:
-		g.cfg.Fence.Raise(fence.Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
+		g.cfg.Fence.Raise(Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
 	case ours && len(known) == 0 && !g.differs:
 		lift = "no changed value is left"
-	case ours && indispensable(others) && (g.needed >= behindReviews || !slices.Contains(others, Behind)):
+	case ours && indispensable(others) && (g.needed >= behindReviews || !slices.Contains(others, VoterBehind)):
 		lift = "no other voter can serve in this member's place"
 	}
 	if lift == "" {

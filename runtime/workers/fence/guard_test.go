@@ -1,4 +1,4 @@
-package integrity
+package fence
 
 import (
 	"errors"
@@ -14,7 +14,6 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/changed"
-	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/worker"
 	"sluice/tests/testkit/longtest"
 )
@@ -22,32 +21,32 @@ import (
 // member is a voter with a fence in memory.
 type member struct {
 	*Guard
-	marker     fence.Marker
+	marker     Marker
 	up, leads  bool
 	behind     bool // it needs a snapshot
 	damaged    bool // a value has changed
 	changedKey bool
-	seen       Peer // what the others have last heard: Down, Damaged or Sound
+	seen       Voter // what the others have last heard: VoterDown, VoterDamaged or VoterSound
 	announced  int
 	cleanSince time.Time
 }
 
-func (m *member) Marker() (fence.Marker, bool) { return m.marker, m.fenced() }
-func (m *member) fenced() bool                 { return m.marker.Reason != "" }
+func (m *member) Marker() (Marker, bool) { return m.marker, m.fenced() }
+func (m *member) fenced() bool           { return m.marker.Reason != "" }
 
-func (m *member) Raise(reason fence.Reason, detail string) {
-	m.marker = fence.Marker{Reason: reason, Detail: detail}
+func (m *member) Raise(reason Reason, detail string) {
+	m.marker = Marker{Reason: reason, Detail: detail}
 }
 
 func (m *member) Lift(string) error {
-	m.marker = fence.Marker{}
+	m.marker = Marker{}
 	return nil
 }
 
 var value = changed.Value{Key: []byte("k"), Revision: 7, Written: 1, Found: 2}
 
 func (m *member) tick() {
-	m.seen = Down
+	m.seen = VoterDown
 	if !m.up {
 		return
 	}
@@ -57,9 +56,9 @@ func (m *member) tick() {
 		}
 		return nil
 	})
-	m.seen = Sound
+	m.seen = VoterSound
 	if m.fenced() || m.announced > 0 {
-		m.seen = Damaged
+		m.seen = VoterDamaged
 	}
 }
 
@@ -68,11 +67,11 @@ var errChangedKey = errors.New("record is not in the index")
 func newCluster(t *testing.T, size int) []*member {
 	cluster := make([]*member, size)
 	for i := range cluster {
-		m := &member{up: true, seen: Sound, leads: i == 0}
-		m.Guard = Open(worker.Env{Log: zap.NewNop()}, Config{
+		m := &member{up: true, seen: VoterSound, leads: i == 0}
+		m.Guard = OpenGuard(worker.Env{Log: zap.NewNop()}, GuardConfig{
 			SnapDir: t.TempDir(), Fence: m, Announce: func(count int) { m.announced = count },
 			CleanSince: func() time.Time { return m.cleanSince },
-			Voters:     func() ([]Peer, bool) { return peersOf(cluster, i), true },
+			Voters:     func() ([]Voter, bool) { return peersOf(cluster, i), true },
 		})
 		cluster[i] = m
 	}
@@ -80,7 +79,7 @@ func newCluster(t *testing.T, size int) []*member {
 }
 
 // peersOf returns what one member knows of the others. A member's ID is its index plus one.
-func peersOf(cluster []*member, self int) (others []Peer) {
+func peersOf(cluster []*member, self int) (others []Voter) {
 	status := raft.Status{Progress: map[uint64]tracker.Progress{}}
 	status.ID = uint64(self + 1)
 	status.Lead = uint64(slices.IndexFunc(cluster, func(m *member) bool { return m.leads }) + 1)
@@ -89,7 +88,7 @@ func peersOf(cluster []*member, self int) (others []Peer) {
 		if cluster[self].leads && m.up && !m.behind {
 			status.Progress[id] = tracker.Progress{State: tracker.StateReplicate}
 		}
-		if state == Sound {
+		if state == VoterSound {
 			state = Progress(status, id, func(id uint64) bool { return cluster[id-1].fenced() })
 		}
 		if i != self {
@@ -127,7 +126,7 @@ func (m *member) disturb(random *rand.Rand) {
 		m.Differs(errChangedKey)
 	case 2:
 		if m.differsAt.IsZero() { // TestFenceForAChangedKeyOutlastsARestart covers the other case
-			m.up, m.Guard = !m.up, Open(m.env, m.cfg)
+			m.up, m.Guard = !m.up, OpenGuard(m.env, m.cfg)
 		}
 	case 3:
 		m.behind = !m.behind && !m.leads
@@ -174,7 +173,7 @@ func TestDamagedMembersAreFencedUnlessNobodyElseServes(t *testing.T) {
 func TestFenceForAChangedKeyOutlastsARestart(t *testing.T) {
 	m := newCluster(t, 3)[0]
 	m.Differs(errChangedKey)
-	m.Guard = Open(m.env, m.cfg)
+	m.Guard = OpenGuard(m.env, m.cfg)
 	m.tick()
 	if !m.fenced() {
 		t.Error("the member serves the changed key")
@@ -234,7 +233,7 @@ func TestListIsSavedOnceTheDiskAllowsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.tick()
-	if known := Open(m.env, m.cfg).Known(); len(known) != 1 {
+	if known := OpenGuard(m.env, m.cfg).Known(); len(known) != 1 {
 		t.Errorf("a restart knows %v", known)
 	}
 }

@@ -1,4 +1,4 @@
-package integrity
+package fence
 
 import (
 	"slices"
@@ -10,39 +10,39 @@ import (
 // lagMax is how many committed entries a voter that has caught up may lack.
 const lagMax = 1000
 
-// Peer is the state of another voter.
-type Peer int
+// Voter is the state of another voter.
+type Voter int
 
 // The states.
 const (
-	Down    Peer = iota
-	Sound        // it announces no damage, and has caught up
-	Behind       // it announces no damage, but may need a snapshot
-	Unknown      // it announces no damage, and only a leader can tell whether it has caught up
-	Damaged      // it is fenced, or has found damage too
+	VoterDown    Voter = iota
+	VoterSound         // it announces no damage, and has caught up
+	VoterBehind        // it announces no damage, but may need a snapshot
+	VoterUnknown       // it announces no damage, and only a leader can tell whether it has caught up
+	VoterDamaged       // it is fenced, or has found damage too
 )
 
 // Progress returns the state of a connected voter that announces no damage. A follower can vouch only for its leader.
 // That is enough, because a damaged leader hands over if any sound voter has caught up. So a leader that stays
 // fenced has found no successor.
-func Progress(local raft.Status, id uint64, fenced func(id uint64) bool) Peer {
+func Progress(local raft.Status, id uint64, fenced func(id uint64) bool) Voter {
 	switch p := local.Progress[id]; {
 	case id == local.Lead || p.State == tracker.StateReplicate && p.Match+lagMax >= local.GetCommit():
-		return Sound
+		return VoterSound
 	case local.Lead == local.ID || local.Lead != raft.None && fenced(local.Lead):
-		return Behind
+		return VoterBehind
 	default:
-		return Unknown
+		return VoterUnknown
 	}
 }
 
-func (p Peer) intact() bool { return p != Down && p != Damaged }
+func (v Voter) intact() bool { return v != VoterDown && v != VoterDamaged }
 
 // indispensable reports whether it is known that none of the other voters can serve. It is not while all are down, as
 // they seem to be after a restart.
-func indispensable(others []Peer) bool {
-	if slices.Contains(others, Sound) || slices.Contains(others, Unknown) {
+func indispensable(others []Voter) bool {
+	if slices.Contains(others, VoterSound) || slices.Contains(others, VoterUnknown) {
 		return false
 	}
-	return len(others) == 0 || slices.Contains(others, Damaged) || slices.Contains(others, Behind)
+	return len(others) == 0 || slices.Contains(others, VoterDamaged) || slices.Contains(others, VoterBehind)
 }
