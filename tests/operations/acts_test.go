@@ -66,7 +66,7 @@ func TestDestructiveActsNameTheirCertificateAndTheirUndoWorks(t *testing.T) {
 	out := awaitHistory(t, c.Members[1], lastHour, `CN=batch at 127.0.0.1 deleted 100 keys under /svc/\.`,
 		`CN=batch at 127.0.0.1 deleted 100 keys under /json/\.`, `CN=batch at 127.0.0.1 deleted 100 keys under /late/\.`)
 	eventually(t, func(ctx context.Context) error { return errOf(batch.Put(ctx, "/svc/new", "kept")) })
-	for _, command := range regexp.MustCompile(`To undo it: (.*)`).FindAllStringSubmatch(out, -1) {
+	for _, command := range regexp.MustCompile(`To preview the undo: (.*)`).FindAllStringSubmatch(out, -1) {
 		script := `sluice() { "$PROGRAM" "$@"; }; ` + command[1] + ` --apply "$@"`
 		shell := exec.CommandContext(bounded(t), "bash", "-c", script, "bash", "--endpoint", first.Client)
 		shell.Args, shell.Env = append(shell.Args, secure...), append(os.Environ(), "PROGRAM="+testkit.Sluice(t))
@@ -189,7 +189,7 @@ func TestEventsNameKeysOnlyToReadersWhoMaySeeThem(t *testing.T) {
 			"admission-shares="+value)))
 	}
 	awaitHistory(t, d, lastHour,
-		`The user app at 127.0.0.1 deleted 100 keys under k/private/\. To undo it: sluice revert`,
+		`The user app at 127.0.0.1 deleted 100 keys under k/private/\. To preview the undo: sluice revert`,
 		`changed by the user root at \S+ the rule `+rule+` was set\.`, `the rule `+rule+` was removed\.`)
 	if got := eventsOfKind(t, d, event.Setting); len(got) != 2 {
 		t.Errorf("got %+v", got)

@@ -62,7 +62,7 @@ func eventsText(t *incidents.Timeline) (out string) {
 	for _, e := range events {
 		out += paragraph(e.At.Local().Format(time.DateTime)+"  ", strings.Repeat(" ", len(time.DateTime)+2), e.Text)
 		if e.Command != "" {
-			out += "  To undo it: " + text.Printable(e.Command) + "\n"
+			out += "  To preview the undo: " + text.Printable(e.Command) + "\n"
 		}
 	}
 	if n := len(t.Events) + t.EventsOmitted - len(events); n > 0 {
@@ -129,7 +129,7 @@ func minuteText(m *incidents.Minute) string {
 func micros(us float64) string { return top.Duration(us / 1e6) }
 
 func pastMembersTable(m *incidents.Minute) string {
-	rows := [][]string{{"MEMBER", "ROLE", "COUNTED", "READS/s", "WRITES/s", "P99", "SYNC MEAN"}}
+	rows := [][]string{{"MEMBER", "ROLE", "MEASURED FOR", "READS/s", "WRITES/s", "P99", "SYNC MEAN"}}
 	for _, member := range m.Members {
 		role := map[bool]string{true: "leader"}[member.Leader]
 		rows = append(rows, []string{

@@ -156,8 +156,8 @@ func (a absence) explains(t report.Trouble, minute time.Time) bool {
 	return false
 }
 
-// mergeDetails returns the view of a minute that has its title, with each member's longest account. summaries are those
-// of the minutes around it.
+// mergeDetails returns the view of a minute that has its title, or else the fullest one, with each member's longest
+// account. summaries are those of the minutes around it.
 func mergeDetails(views []Minute, summaries []summary) Minute {
 	point := views[0].Point
 	for _, p := range mergeMinutes(summaries, eventsOf(summaries)) {
@@ -166,7 +166,7 @@ func mergeDetails(views []Minute, summaries []summary) Minute {
 		}
 	}
 	fit := func(v Minute) float64 {
-		if v.Rank == point.Rank && v.Judged == point.Judged {
+		if point.Trouble == nil || v.Rank == point.Rank && v.Judged == point.Judged {
 			return v.Covered
 		}
 		return -1

@@ -229,7 +229,13 @@ func (r *recorder) look(ctx context.Context, q statuspage.Question, witness bool
 	for _, a := range o.accounts {
 		l.harm += a.Counters.Calls.Total(calls.Slow).Seconds + a.part().Failed
 	}
-	found := slices.Clone(rules.Witnessed(c))
+	paused := func(id string) bool {
+		t := rep.Tuning[id]
+		return t != nil && t.Minute != nil && t.Minute.Counters.Paused.Mean() >= pausedAbove.Seconds()
+	}
+	found := slices.DeleteFunc(slices.Clone(rules.Witnessed(c)), func(f condition.Condition) bool {
+		return f.Kind == condition.Link && (paused(f.Member) || paused(f.Peer)) // it is still reconnecting
+	})
 	if !witness {
 		found = slices.DeleteFunc(found, func(f condition.Condition) bool {
 			return f.Kind != condition.Alarm && (f.Member != c.Self || f.Kind == condition.Link)

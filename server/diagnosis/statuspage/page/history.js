@@ -41,7 +41,7 @@ function updateHistory(cluster) {
 function eventText(e) { return dateTime(Date.parse(e.at)) + " " + e.text; }
 
 function drawEvent(e) {
-  const undo = e.command ? [" To undo it:", make("code", { class: "command" }, e.command)] : [];
+  const undo = e.command ? [" To preview the undo:", make("code", { class: "command" }, e.command)] : [];
   return make("li", { "data-key": e.at + e.text, "data-kind": e.kind, title: e.text }, eventText(e), ...undo);
 }
 
