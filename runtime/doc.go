@@ -1,11 +1,30 @@
-// Package runtime wires and supervises one member. It builds the stages, connects their mailboxes, starts receivers
-// before senders, and stops them in the order of the data flow. A stage that fails or panics stops the member, because
-// its state may be half changed; the next start recovers from the disk.
+// Package runtime connects the six stages of a member and runs them. stages.go declares them and their edges:
+//
+//	rpc ─▶ propose ─▶ replicate ═▶ persist
+//	          ▲            ║
+//	          │            ╚════▶ apply ─▶ watch ─▶ streams
+//	          └── results ────────┘   └──▶ expire
+//
+// A single arrow forward is a send that may block. A double arrow never blocks, because replicate holds credits.
+// Results, and the acknowledgements from persist and apply to replicate, flow back into reserved slots.
+//
+//   - propose admits and batches requests, and returns their results.
+//   - replicate runs Raft, which orders and commits the entries.
+//   - persist writes and syncs the write-ahead log.
+//   - apply executes committed entries and publishes the resulting state.
+//   - watch delivers events to watchers.
+//   - expire decides when leases run out.
+//
+// A member starts the stages from the end of the pipeline, and stops them in the order of the data flow. A stage that
+// fails or panics stops the member, because its state may be half changed; the next start recovers from the disk.
+//
+// # Around the stages
 //
 // open.go has the steps of a start. member.go builds the stages, components.go the workers around them, and
-// admission.go the chain that admits a write. wiring.go lists every goroutine and its outgoing edges; both Start and
-// Edges read that table. internal/datadir lists the files that a member adds to etcd's. The logic lives in
-// the packages below. start has whatever precedes serving:
+// admission.go the chain that admits a write. wiring.go has the table of the other loops that the member supervises,
+// with their edges and the start order; both Start and Edges read it. server/internal/daemon starts further goroutines,
+// such as the listeners and the compactor. internal/datadir lists the files that a member adds to etcd's. The logic
+// lives in the packages below. start has whatever precedes serving:
 //
 //   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
 //   - join: founding, joining or waiting under --initial-cluster-state=auto.
@@ -30,8 +49,8 @@
 //
 // # What the table leaves out
 //
-// Tests check the blocking sends in wiring.go, except those to backend-defrag and scrubber, which use plain channels.
-// These connections are not listed there:
+// Tests check the blocking sends in stages.go and wiring.go, except those to backend-defrag and scrubber, which use
+// plain channels. These connections are not listed there:
 //
 //   - propose has a second goroutine, the forwarder, which makes its blocking send to replicate.
 //   - Callbacks in apply.Config run other components' code on apply's goroutine.
@@ -47,7 +66,8 @@
 //  1. Model its package on stages/expire: the contract in doc.go, a pure core.go, and a shell that records a
 //     tracing.Stamp for each batch.
 //  2. Give it a meter in newMeters and meters.all, build it in Member.build, and connect it in adapters.go. Add its
-//     mailbox as package mailboxes describes, and its Gates to Member.meterGates.
+//     mailbox as package mailboxes describes, and its Gates to Member.meterGates. Declare its edges in stages.go, and
+//     give it a place in stageLoops and in Member.drain.
 //  3. Add it to words.js and map.js in server/diagnosis/statuspage/page, and to section 2 of design.md.
 //  4. For a span, follow Persist through package tracing: Trails, Story, parts.go, spans_stages.go and verdict.go. Map
 //     its verdict in internal/cause. No test notices a missing span, so add one to tests/observe.

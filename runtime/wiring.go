@@ -57,7 +57,15 @@ func refusable(to, what string) Edge { return Edge{To: to, What: what, Full: mai
 // latest is an edge on which a new message replaces the pending one.
 func latest(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Latest} }
 
-// stageLoops returns the stages and their workers in start order: receivers before senders.
+// The table of loops has three parts, which Member.Start runs in this order: stageLoops, workerLoops and networkLoops.
+// It lists the loops that the member supervises, not every goroutine of the process:
+//
+//   - A loop may start goroutines of its own, such as propose's forwarder or those of a peer connection.
+//   - server/internal/daemon starts the listeners, the compactor for --auto-compaction-retention, the tracer, the
+//     diagnosis and a few monitors.
+
+// stageLoops returns the stages, whose rows are in stages.go, and the loops that serve them. They are in start order,
+// from the end of the pipeline to its beginning.
 func stageLoops() []loop {
 	return []loop{
 		{name: "backend", run: func(m *Member) runFunc { return m.backend.Run }, sends: []Edge{
@@ -66,16 +74,11 @@ func stageLoops() []loop {
 		{name: "backend-defrag", sends: []Edge{
 			blocking("backend", "copy rounds, the switch to the new file"),
 		}},
-		{name: "watch", run: func(m *Member) runFunc { return m.watch.Run }, sends: []Edge{
-			reserved("watch-catchup", "scans, one per worker"),
-		}},
+		watchStage(),
 		{name: "watch-catchup", pool: func(m *Member) []*watch.Worker { return m.watch.Workers() }, sends: []Edge{
 			blocking("watch", "scanned history"),
 		}},
-		{name: "expire", run: func(m *Member) runFunc { return m.expire.Run }, sends: []Edge{
-			refusable("revoker", "leases to revoke"),
-			reserved("expire-confirmer", "leadership checks, one at a time"),
-		}},
+		expireStage(),
 		{name: "expire-confirmer", run: func(m *Member) runFunc { return m.expire.Confirmer().Run }, sends: []Edge{
 			blocking("propose", "read barriers"),
 			blocking("expire", "confirmations"),
@@ -88,23 +91,7 @@ func stageLoops() []loop {
 			blocking("apply", "requests to seal"),
 			blocking("backend", "requests to pin the database"),
 		}},
-		{name: "apply", run: func(m *Member) runFunc { return m.apply.Run }, sends: []Edge{
-			blocking("watch", "events"),
-			blocking("expire", "lease and leadership changes"),
-			blocking("backend", "sealed buffers, installs"),
-			reserved("replicate", "acknowledgements, verdicts"),
-			reservedOrDropped("propose", "results, published index"),
-			reserved("apply-flusher", "flushes to wait for"),
-			refusable("apply-recaller", "values to load"),
-			latest("archive", "revisions and times of applied entries"),
-			latest("apply-compactor", "compactions"),
-			latest("network", "membership"),
-			latest("lineage-keeper", "membership"),
-			latest("leaver", "this member's removal"),
-			latest("alarmer", "exceeded quota"),
-			latest("versions", "won elections"),
-			latest("scrub-reader", "views of scrub rounds"),
-		}},
+		applyStage(),
 		{name: "apply-compactor", run: func(m *Member) runFunc { return m.apply.RunCompactor }, sends: []Edge{
 			blocking("apply", "deletions"),
 		}},
@@ -115,32 +102,14 @@ func stageLoops() []loop {
 		{name: "apply-recaller", run: func(m *Member) runFunc { return m.apply.RunRecaller }, sends: []Edge{
 			blocking("apply", "loaded values"),
 		}},
-		{name: "persist", run: func(m *Member) runFunc { return m.persist.Run }, sends: []Edge{
-			reserved("replicate", "acknowledgements"),
-			latest("persist-prepare", "requests for the next segment"),
-		}},
+		persistStage(),
 		{name: "persist-prepare", run: func(m *Member) runFunc { return m.persist.Prepare }},
 		{name: "persist-reader", run: func(m *Member) runFunc { return m.persist.Reread }, sends: []Edge{
 			reserved("replicate", "reread entries"),
 		}},
 		{name: "persist-purge", run: func(m *Member) runFunc { return m.persist.Purge }},
-		{name: "replicate", run: func(m *Member) runFunc {
-			return m.directory.IfRolledBack(m.replicate.Run, m.net.explainContradiction, func() uint64 {
-				return max(m.replicate.Standing().Term, m.boot.HardState.Term)
-			})
-		}, sends: []Edge{
-			reserved("persist", "appends, checkpoints"),
-			reserved("persist-reader", "rereads, one at a time"),
-			reserved("apply", "committed batches, snapshots"),
-			reservedOrDropped("propose", "rejections, read indexes, leadership"),
-			refusable("network", "raft messages"),
-			latest("backend", "the last committed entry in the WAL"),
-			latest("snapshots", "snapshot requests"),
-			latest("failover", "loss of the leader"),
-		}},
-		{name: "propose", run: func(m *Member) runFunc { return m.propose.Run }, sends: []Edge{
-			blocking("replicate", "batches of entries, read rounds"),
-		}},
+		replicateStage(),
+		proposeStage(),
 	}
 }
 
