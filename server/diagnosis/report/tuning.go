@@ -75,7 +75,7 @@ func (r Report) WithoutKeys() Report {
 	tuning := make(map[string]*Tuning, len(r.Tuning))
 	for id, t := range r.Tuning {
 		tuning[id] = new(*t)
-		tuning[id].Standouts, tuning[id].Minute = t.Standouts.WithoutKeys(), nil
+		tuning[id].Standouts, tuning[id].Minute = t.WithoutKeys(), nil
 	}
 	return Report{Cluster: r.Cluster, Tuning: tuning}
 }
