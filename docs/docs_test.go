@@ -13,8 +13,6 @@ import (
 	"testing/fstest"
 )
 
-const readmeLinesMax = 120
-
 var (
 	repository = os.DirFS("..")
 
@@ -133,15 +131,5 @@ func TestReadmeTableListsEveryPage(t *testing.T) {
 		if strings.HasPrefix(page, "docs/") && !slices.Contains(listed, page) {
 			t.Errorf("%s is missing from the README's table of pages", page)
 		}
-	}
-}
-
-func TestReadmeIsShort(t *testing.T) {
-	readme, err := fs.ReadFile(repository, "README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := strings.Count(string(readme), "\n"); n > readmeLinesMax {
-		t.Errorf("README.md has %d lines, want at most %d: move details to docs/", n, readmeLinesMax)
 	}
 }

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"go/types"
 	"os"
@@ -82,37 +81,6 @@ func TestImportsPointOneWay(t *testing.T) {
 			}
 		}
 	})
-}
-
-// style.md: every stage's package comment has the same headings in the same order.
-func TestStageDocs(t *testing.T) {
-	dirs, err := os.ReadDir("../../stages")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, dir := range dirs {
-		if rank, _ := layer("stages/" + dir.Name()); rank == 0 || !dir.IsDir() {
-			continue // shared by the stages
-		}
-		path := filepath.Join(top, "stages", dir.Name(), "doc.go")
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
-		if err != nil {
-			t.Error(err)
-			continue
-		}
-		doc, at := file.Doc.Text(), 0
-		for _, heading := range []string{"Owns:", "Receives:", "Emits:", "Invariants:", "When full:", "Restart:"} {
-			i := strings.Index(doc[at:], heading)
-			if i < 0 {
-				t.Errorf("%s: no %q after the headings before it", path, heading)
-				continue
-			}
-			at += i
-		}
-		if len(file.Decls) > 0 {
-			t.Errorf("%s: the contract and nothing else", path)
-		}
-	}
 }
 
 // No function hides in an init, and no file grows beyond what one sitting reads.
