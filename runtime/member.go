@@ -256,7 +256,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		Store: mvcc.Config{
 			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: storeMetrics(m.cfg.Metrics),
 			PrevWanted: edges.prevWanted, ResponseBytesMax: m.cfg.ResponseBytesMax,
-			CompactionsReadAll: m.cfg.CompactHashCheck > 0, Changed: m.workers.Integrity,
+			CompactionsReadAll: m.cfg.CompactHashCheck > 0, Changed: m.workers.Guard,
 		},
 		Tokens: m.tokens,
 		LeaderTerm: func() uint64 {

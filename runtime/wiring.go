@@ -145,7 +145,7 @@ func workerLoops() []loop {
 		{name: "fence-keeper", finding: condition.Fenced, run: func(m *Member) runFunc { return m.fence.Run }},
 		{
 			name: "value-guard", finding: condition.ChangedValue,
-			run: func(m *Member) runFunc { return m.workers.RunIntegrity },
+			run: func(m *Member) runFunc { return m.workers.RunGuard },
 		},
 		{
 			name: "auto-defrag", finding: condition.Defrag,

@@ -3,7 +3,9 @@ package workers
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"sluice/internal/changed"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
@@ -25,6 +27,15 @@ func (w *Set) openFence(clusterID uint64, existing bool) (err error) {
 	return nil
 }
 
+// openGuard restores the list of changed values.
+func (w *Set) openGuard() {
+	w.Guard = w.Fence.OpenGuard(fence.GuardConfig{
+		Voters:     w.otherVoters,
+		Announce:   func(count int) { w.Board.Update(func(s *announce.Status) { s.ChangedValues = count }) },
+		CleanSince: func() time.Time { return w.Board.Local().CleanPassBegan },
+	})
+}
+
 func (w *Set) fencePeers() (peers []fence.Peer) {
 	table := w.cfg.Network.Members()
 	if table == nil { // apply is not built yet
@@ -34,6 +45,33 @@ func (w *Set) fencePeers() (peers []fence.Peer) {
 		peers = append(peers, fence.Peer{ID: x.ID, URLs: x.PeerURLs})
 	}
 	return peers
+}
+
+func (w *Set) otherVoters() (others []fence.Voter, ok bool) {
+	table := w.cfg.Network.Members()
+	if table == nil || w.stages.Raft == nil { // the stages are not built yet
+		return nil, false
+	}
+	for _, m := range peercall.Others(table.Voters(), w.env.ID) {
+		state := fence.VoterDown
+		switch status, announced := w.Board.Peer(m.ID); {
+		case status.Fenced || status.ChangedValues > 0:
+			state = fence.VoterDamaged
+		case announced || w.connected(m.ID): // etcd announces nothing
+			state = fence.Progress(w.stages.Raft.Status(), m.ID, w.PeerFenced)
+		}
+		others = append(others, state)
+	}
+	return others, true
+}
+
+// RunGuard follows the changed values until the member stops.
+func (w *Set) RunGuard(ctx context.Context) error {
+	return w.Guard.Run(ctx, func(v changed.Value) error {
+		view := w.stages.Store.View()
+		defer view.Release()
+		return view.KV.CheckValue(v.Key, v.Revision, nil)
+	}, w.Scrubber.RequestPass)
 }
 
 // LeaderTerm returns the term that this member leads, or 0. It hides the leadership of a fenced member from the

@@ -13,13 +13,13 @@ func (w *Set) buildScrubber() {
 	cfg := w.ScrubConfig()
 	cfg.Marker = func() (fence.Marker, bool) {
 		marker, fenced := w.Fence.Marker()
-		if w.Integrity.Unconfirmable() { // a sole voter would lift a precaution by itself
+		if w.Guard.Unconfirmable() { // a sole voter would lift a precaution by itself
 			marker.Reason = fence.DataDiffers
 		}
 		return marker, fenced
 	}
 	cfg.BeforeLift = func() error {
-		if err := w.Integrity.Confirmed(); err != nil {
+		if err := w.Guard.Confirmed(); err != nil {
 			return err
 		}
 		return w.stages.ClearAlarms()

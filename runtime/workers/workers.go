@@ -5,6 +5,19 @@
 // Workers are set up in the order in which a member comes to exist. New needs only the configuration. Open needs the
 // member's identity and provides the board and the fence, which the stages use. Build follows the stages and precedes
 // the network. A worker that no other component calls needs neither: its row in runtime/wiring.go builds it.
+//
+// # Rules for automatic actions
+//
+//   - A remedy needs evidence that it helps, and backs off. A retry never cancels an attempt in progress.
+//   - Every state that a member enters by itself also ends by itself, even after a restart or when all members enter
+//     it together. Where that is impossible, the log names the command that ends it.
+//   - The threshold that triggers an irreversible action has a lower bound.
+//   - A pinned transaction, log segment or share of memory that is held for someone else is released before it harms
+//     other clients.
+//   - A limit that stands for a time or a rate is measured, not assumed. It must hold from loopback to a round trip of
+//     150 ms, and on volumes from 25 MiB/s or 150 operations a second upwards.
+//   - Recovery workers add no entry type and change no etcd format. Detection is on by default; anything that changes
+//     the membership or replaces data is opt-in.
 package workers
 
 import (
@@ -136,7 +149,7 @@ type Set struct {
 	clusterID uint64
 	Board     *announce.Board
 	Fence     *fence.Fence
-	Integrity *fence.Guard
+	Guard     *fence.Guard
 	// archiving is nil without an archive URL. BuildArchive completes it.
 	archiving *archive.Config
 
@@ -171,14 +184,14 @@ func (w *Set) Open(env worker.Env, clusterID uint64, existing bool) error {
 	if err := w.openFence(clusterID, existing); err != nil {
 		return err
 	}
-	w.openIntegrity()
+	w.openGuard()
 	return nil
 }
 
 // Build creates the remaining workers.
 func (w *Set) Build(stages Stages) {
 	w.stages = stages
-	w.Integrity.FenceUnidentified() // before the scrubber, which then requests a pass
+	w.Guard.FenceUnidentified() // before the scrubber, which then requests a pass
 	w.buildRoles()
 	w.buildScrubber()
 	w.buildRepairs()

@@ -26,23 +26,14 @@ const (
 	// behindReviews is for how long voters must be behind to lift a fence. They briefly seem so at a change of leader.
 	behindReviews = 3
 
-	// fenceDetail begins the detail of a fence that this package may lift itself.
+	// fenceDetail begins the detail of a fence that the Guard may lift itself.
 	fenceDetail = "found a changed value"
 	// differsDetail is the detail of a fence for any other difference.
 	differsDetail = "the database differs from the state in memory"
 )
 
-// fencer is the member's fence.
-type fencer interface {
-	Marker() (m Marker, fenced bool)
-	Raise(reason Reason, detail string)
-	Lift(detail string) error
-}
-
 // GuardConfig connects a Guard to its member. The functions must not wait for apply.
 type GuardConfig struct {
-	SnapDir string
-	Fence   fencer
 	// Voters returns the states of the other voters. ok is false while the membership is unknown.
 	Voters func() (others []Voter, ok bool)
 	// Announce tells the peers how many changed values the member has.
@@ -51,10 +42,10 @@ type GuardConfig struct {
 	CleanSince func() time.Time
 }
 
-// Guard implements changed.Observer and changed.Auditor.
+// Guard records changed values, and fences the member for them. It implements changed.Observer and changed.Auditor.
 type Guard struct {
-	env worker.Env
-	cfg GuardConfig
+	fence *Fence
+	cfg   GuardConfig
 
 	known atomic.Pointer[[]changed.Value] // replaced under mu, never modified
 
@@ -75,12 +66,12 @@ func ReadChanged(snapDir string) (known []changed.Value, err error) {
 	return known, nil
 }
 
-// OpenGuard returns the Guard of the member env, with the values that earlier runs have found.
-func OpenGuard(env worker.Env, cfg GuardConfig) *Guard {
-	g := &Guard{env: env, cfg: cfg}
-	known, err := ReadChanged(cfg.SnapDir)
+// OpenGuard returns the Guard that raises and lifts f, with the values that earlier runs have found.
+func (f *Fence) OpenGuard(cfg GuardConfig) *Guard {
+	g := &Guard{fence: f, cfg: cfg}
+	known, err := ReadChanged(f.cfg.SnapDir)
 	if err != nil {
-		env.Log.Error("cannot read the list of changed values; they may be served", zap.Error(err),
+		f.env.Log.Error("cannot read the list of changed values; they may be served", zap.Error(err),
 			zap.String("path", g.path()))
 	}
 	for _, v := range known {
@@ -94,35 +85,36 @@ func (g *Guard) publish(known []changed.Value) {
 	g.known.Store(&known)
 	if g.differs && len(known) == 0 {
 		g.cfg.Announce(1)
-		g.env.Conditions.Report(fileName, condition.ChangedValue.Bad("{member} has a damaged record in its database."))
+		g.fence.env.Conditions.Report(fileName,
+			condition.ChangedValue.Bad("{member} has a damaged record in its database."))
 		return
 	}
 	g.cfg.Announce(len(known))
 	if len(known) == 0 {
-		g.env.Conditions.Clear(fileName)
+		g.fence.env.Conditions.Clear(fileName)
 		return
 	}
 	if known[0].Unidentified() {
-		g.env.Conditions.Report(fileName, unidentifiedCondition())
+		g.fence.env.Conditions.Report(fileName, unidentifiedCondition())
 		return
 	}
 	more := ""
 	if len(known) > 1 {
 		more = fmt.Sprintf(" and %d more", len(known)-1)
 	}
-	g.env.Conditions.Report(fileName, condition.ChangedValue.Bad(
+	g.fence.env.Conditions.Report(fileName, condition.ChangedValue.Bad(
 		"{member} has a damaged value at revision %d%s, and takes no backups.", known[0].Revision, more,
 	).Private("Its key is %.200q.", known[0].Key))
 }
 
-func (g *Guard) path() string { return filepath.Join(g.cfg.SnapDir, fileName) }
+func (g *Guard) path() string { return filepath.Join(g.fence.cfg.SnapDir, fileName) }
 
 func (g *Guard) log(v changed.Value) {
 	if v.Unidentified() {
 		g.logUnidentified()
 		return
 	}
-	g.env.Log.Error("a stored value has changed and will not be served", zap.ByteString("key", v.Key),
+	g.fence.env.Log.Error("a stored value has changed and will not be served", zap.ByteString("key", v.Key),
 		zap.Int64("revision", v.Revision),
 		zap.String("remedy", "repair or replace this member, or overwrite or delete the key and then compact"))
 }
@@ -158,7 +150,7 @@ func sameRecord(v changed.Value) func(changed.Value) bool {
 // Decided implements changed.Observer. Any key may now differ from the other voters', so only they can lift this fence.
 func (g *Guard) Decided(v changed.Value) {
 	if others, _ := g.cfg.Voters(); slices.ContainsFunc(others, Voter.intact) {
-		g.cfg.Fence.Raise(DataDiffers, fmt.Sprintf("a write depended on the changed value of revision %d",
+		g.fence.Raise(DataDiffers, fmt.Sprintf("a write depended on the changed value of revision %d",
 			v.Revision))
 	}
 }
@@ -168,7 +160,7 @@ func (g *Guard) Differs(cause error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.differs {
-		g.env.Log.Error(differsDetail, zap.Error(cause),
+		g.fence.env.Log.Error(differsDetail, zap.Error(cause),
 			zap.String("remedy", "repair or replace this member, or restore a backup"))
 	}
 	g.differs, g.differsAt = true, time.Now()
@@ -189,22 +181,22 @@ func (g *Guard) set(known []changed.Value) {
 	g.publish(known)
 	err := g.save(known)
 	if err != nil && !g.unsaved {
-		g.env.Log.Error("cannot save the list of changed values; retrying", zap.Error(err))
+		g.fence.env.Log.Error("cannot save the list of changed values; retrying", zap.Error(err))
 	}
 	g.unsaved = err != nil
 }
 
 func (g *Guard) save(known []changed.Value) error {
 	if len(known) == 0 {
-		return datadir.Remove(g.cfg.SnapDir, fileName)
+		return datadir.Remove(g.fence.cfg.SnapDir, fileName)
 	}
-	return datadir.WriteJSON(g.cfg.SnapDir, fileName, known)
+	return datadir.WriteJSON(g.fence.cfg.SnapDir, fileName, known)
 }
 
 // adjustFence raises or lifts the fence as the other voters' states require. The caller holds mu.
 func (g *Guard) adjustFence() {
 	others, ok := g.cfg.Voters()
-	marker, fenced := g.cfg.Fence.Marker()
+	marker, fenced := g.fence.Marker()
 	// After a restart, the index agrees with a damaged file, so only a comparison with the peers can lift that fence.
 	ours := fenced && marker.Reason == Damaged &&
 		(strings.HasPrefix(marker.Detail, fenceDetail) || marker.Detail == differsDetail && !g.differsAt.IsZero())
@@ -213,11 +205,11 @@ func (g *Guard) adjustFence() {
 	switch {
 	case !ok:
 	case !fenced && replaceable && g.differs:
-		g.cfg.Fence.Raise(Damaged, differsDetail)
+		g.fence.Raise(Damaged, differsDetail)
 	case !fenced && replaceable && len(known) > 0 && known[0].Unidentified():
-		g.cfg.Fence.Raise(Disputed, unidentifiedDetail)
+		g.fence.Raise(Disputed, unidentifiedDetail)
 	case !fenced && replaceable && len(known) > 0:
-		g.cfg.Fence.Raise(Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
+		g.fence.Raise(Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
 	case ours && len(known) == 0 && !g.differs:
 		lift = "no changed value is left"
 	case ours && indispensable(others) && (g.needed >= behindReviews || !slices.Contains(others, VoterBehind)):
@@ -226,15 +218,15 @@ func (g *Guard) adjustFence() {
 	if lift == "" {
 		return
 	}
-	if err := g.cfg.Fence.Lift(lift); err != nil {
-		g.env.Log.Error("cannot lift the fence; retrying", zap.Error(err))
+	if err := g.fence.Lift(lift); err != nil {
+		g.fence.env.Log.Error("cannot lift the fence; retrying", zap.Error(err))
 	}
 }
 
 // Run reviews the known values and the fence until the member stops. check is mvcc.View.CheckValue for the backend.
 // healed is called when the last value is forgotten.
 func (g *Guard) Run(ctx context.Context, check func(changed.Value) error, healed func()) error {
-	return worker.Every(ctx, g.env, g.env.Election, func(context.Context) error {
+	return worker.Every(ctx, g.fence.env, g.fence.env.Election, func(context.Context) error {
 		if g.review(check) {
 			healed()
 		}
@@ -257,7 +249,7 @@ func (g *Guard) review(check func(changed.Value) error) (healed bool) {
 	}
 	healed = len(passed) > 0 && len(g.Known()) == 0
 	if healed {
-		g.env.Log.Info("no changed value is left")
+		g.fence.env.Log.Info("no changed value is left")
 	}
 	if g.differs && g.cfg.CleanSince().After(g.differsAt) {
 		g.differs = false
@@ -268,7 +260,7 @@ func (g *Guard) review(check func(changed.Value) error) (healed bool) {
 	} else {
 		g.needed = 0
 	}
-	if _, fenced := g.cfg.Fence.Marker(); fenced || g.differs || len(g.Known()) > 0 {
+	if _, fenced := g.fence.Marker(); fenced || g.differs || len(g.Known()) > 0 {
 		g.adjustFence()
 	}
 	return healed

@@ -11,17 +11,14 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
-	"go.uber.org/zap"
 
 	"sluice/internal/changed"
-	"sluice/runtime/workers/worker"
 	"sluice/tests/testkit/longtest"
 )
 
-// member is a voter with a fence in memory.
+// member is a voter with a fence and its guard.
 type member struct {
 	*Guard
-	marker     Marker
 	up, leads  bool
 	behind     bool // it needs a snapshot
 	damaged    bool // a value has changed
@@ -31,16 +28,11 @@ type member struct {
 	cleanSince time.Time
 }
 
-func (m *member) Marker() (Marker, bool) { return m.marker, m.fenced() }
-func (m *member) fenced() bool           { return m.marker.Reason != "" }
+func (m *member) fenced() bool { return m.fence.Fenced() }
 
-func (m *member) Raise(reason Reason, detail string) {
-	m.marker = Marker{Reason: reason, Detail: detail}
-}
-
-func (m *member) Lift(string) error {
-	m.marker = Marker{}
-	return nil
+func (m *member) marker() Marker {
+	marker, _ := m.fence.Marker()
+	return marker
 }
 
 var value = changed.Value{Key: []byte("k"), Revision: 7, Written: 1, Found: 2}
@@ -68,8 +60,9 @@ func newCluster(t *testing.T, size int) []*member {
 	cluster := make([]*member, size)
 	for i := range cluster {
 		m := &member{up: true, seen: VoterSound, leads: i == 0}
-		m.Guard = OpenGuard(worker.Env{Log: zap.NewNop()}, GuardConfig{
-			SnapDir: t.TempDir(), Fence: m, Announce: func(count int) { m.announced = count },
+		f, _ := open(t, t.TempDir(), true)
+		m.Guard = f.OpenGuard(GuardConfig{
+			Announce:   func(count int) { m.announced = count },
 			CleanSince: func() time.Time { return m.cleanSince },
 			Voters:     func() ([]Voter, bool) { return peersOf(cluster, i), true },
 		})
@@ -126,7 +119,7 @@ func (m *member) disturb(random *rand.Rand) {
 		m.Differs(errChangedKey)
 	case 2:
 		if m.differsAt.IsZero() { // TestFenceForAChangedKeyOutlastsARestart covers the other case
-			m.up, m.Guard = !m.up, OpenGuard(m.env, m.cfg)
+			m.up, m.Guard = !m.up, m.fence.OpenGuard(m.cfg)
 		}
 	case 3:
 		m.behind = !m.behind && !m.leads
@@ -156,9 +149,10 @@ func TestDamagedMembersAreFencedUnlessNobodyElseServes(t *testing.T) {
 		if len(running) <= len(cluster)/2 || !slices.ContainsFunc(running, func(m *member) bool { return m.leads }) {
 			continue
 		}
-		replaceable := slices.ContainsFunc(running, func(m *member) bool { return !m.damaged && !m.changedKey && !m.behind })
+		sound := func(m *member) bool { return !m.damaged && !m.changedKey }
+		replaceable := slices.ContainsFunc(running, func(m *member) bool { return sound(m) && !m.behind })
 		// Only the leader knows that a sound voter is behind. While it serves, a damaged follower may stay fenced.
-		undecided := !replaceable && slices.ContainsFunc(running, func(m *member) bool { return !m.damaged && !m.changedKey })
+		undecided := !replaceable && slices.ContainsFunc(running, sound)
 		for _, m := range running {
 			damaged := m.damaged || m.changedKey
 			want := damaged && (replaceable || undecided && m.fenced())
@@ -173,7 +167,7 @@ func TestDamagedMembersAreFencedUnlessNobodyElseServes(t *testing.T) {
 func TestFenceForAChangedKeyOutlastsARestart(t *testing.T) {
 	m := newCluster(t, 3)[0]
 	m.Differs(errChangedKey)
-	m.Guard = OpenGuard(m.env, m.cfg)
+	m.Guard = m.fence.OpenGuard(m.cfg)
 	m.tick()
 	if !m.fenced() {
 		t.Error("the member serves the changed key")
@@ -188,7 +182,7 @@ func TestFenceOutlastsAVoterThatIsBrieflyBehind(t *testing.T) {
 		cluster[1].behind = behind
 		m.tick()
 		if m.fenced() != (i < 5) {
-			t.Errorf("review %d leaves the fence %q", i, m.marker)
+			t.Errorf("review %d leaves the fence %q", i, m.marker())
 		}
 	}
 }
@@ -200,7 +194,7 @@ func TestOnlyALaterCleanPassClearsADifference(t *testing.T) {
 		m.cleanSince = time.Now().Add(offset)
 		m.tick()
 		if m.fenced() != (offset < 0) {
-			t.Errorf("a pass at %v leaves the fence %q", offset, m.marker)
+			t.Errorf("a pass at %v leaves the fence %q", offset, m.marker())
 		}
 	}
 }
@@ -217,13 +211,13 @@ func TestFenceStaysIfAChangedValueHasDecidedAWrite(t *testing.T) {
 		m.tick()
 	}
 	if !cluster[0].fenced() || cluster[1].fenced() {
-		t.Errorf("the fences are %q and %q, want only the first", cluster[0].marker, cluster[1].marker)
+		t.Errorf("the fences are %q and %q, want only the first", cluster[0].marker(), cluster[1].marker())
 	}
 }
 
 func TestListIsSavedOnceTheDiskAllowsIt(t *testing.T) {
 	m := newCluster(t, 1)[0]
-	obstacle := filepath.Join(m.cfg.SnapDir, fileName+".new")
+	obstacle := filepath.Join(m.fence.cfg.SnapDir, fileName+".new")
 	if err := os.Mkdir(obstacle, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +227,7 @@ func TestListIsSavedOnceTheDiskAllowsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.tick()
-	if known := OpenGuard(m.env, m.cfg).Known(); len(known) != 1 {
+	if known := m.fence.OpenGuard(m.cfg).Known(); len(known) != 1 {
 		t.Errorf("a restart knows %v", known)
 	}
 }

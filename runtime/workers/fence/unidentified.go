@@ -36,14 +36,14 @@ func (g *Guard) Summed(stored, found uint32) {
 // It must be called once the membership is known, and before the member serves.
 func (g *Guard) FenceUnidentified() {
 	others, ok := g.cfg.Voters()
-	marker, fenced := g.cfg.Fence.Marker()
+	marker, fenced := g.fence.Marker()
 	switch listed := slices.ContainsFunc(g.Known(), changed.Value.Unidentified); {
 	case !ok:
 	case listed && !fenced:
-		g.cfg.Fence.Raise(Disputed, unidentifiedDetail)
+		g.fence.Raise(Disputed, unidentifiedDetail)
 	case !listed && fenced && len(others) == 0 && marker.Detail == unidentifiedDetail:
-		if err := g.cfg.Fence.Lift("the data has been accepted"); err != nil {
-			g.env.Log.Error("cannot lift the fence; a scrub pass will try again", zap.Error(err))
+		if err := g.fence.Lift("the data has been accepted"); err != nil {
+			g.fence.env.Log.Error("cannot lift the fence; a scrub pass will try again", zap.Error(err))
 		}
 	}
 }
@@ -68,18 +68,19 @@ func (g *Guard) forgetUnidentified(reason string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if known := g.Known(); slices.ContainsFunc(known, changed.Value.Unidentified) {
-		g.env.Log.Info("the mismatch with the stored sum of checksums is resolved", zap.String("reason", reason))
+		g.fence.env.Log.Info("the mismatch with the stored sum of checksums is resolved", zap.String("reason", reason))
 		g.set(slices.DeleteFunc(slices.Clone(known), changed.Value.Unidentified))
 	}
 }
 
 func (g *Guard) logUnidentified() {
-	g.env.Log.Error(unidentifiedDetail, zap.String("remedy", "a member with peers compares its data with theirs; "+
-		"otherwise restore a backup, or stop the member and delete "+g.path()+" to accept its data as it is"))
+	g.fence.env.Log.Error(unidentifiedDetail, zap.String("remedy",
+		"a member with peers compares its data with theirs; "+
+			"otherwise restore a backup, or stop the member and delete "+g.path()+" to accept its data as it is"))
 }
 
 func unidentifiedCondition() condition.Condition {
 	return condition.ChangedValue.Bad("{member} has a key, value, user, role or lease that changed on its disk, and " +
-		"cannot tell which. If it has peers and stays fenced, repair or replace it. If it is the only voter, restore a " +
-		"backup, or stop it and delete member/snap/" + fileName + " to accept the data.")
+		"cannot tell which. If it has peers and stays fenced, repair or replace it. If it is the only voter, " +
+		"restore a backup, or stop it and delete member/snap/" + fileName + " to accept the data.")
 }

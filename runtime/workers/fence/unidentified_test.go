@@ -19,8 +19,9 @@ func TestSnapshotWithAWrongSumFencesUntilItIsConfirmedOrReplaced(t *testing.T) {
 		for range behindReviews + 1 {
 			m.tick()
 		}
-		if saved, err := ReadChanged(m.cfg.SnapDir); err != nil || len(saved) != 1 || !m.marker.Precautionary() {
-			t.Fatalf("got the list %v, %v and the fence %q, want one value and a precaution", saved, err, m.marker)
+		saved, err := ReadChanged(m.fence.cfg.SnapDir)
+		if err != nil || len(saved) != 1 || !m.marker().Precautionary() {
+			t.Fatalf("got the list %v, %v and the fence %q, want one value and a precaution", saved, err, m.marker())
 		}
 		resolve(m)
 		if len(m.Known()) > 0 || m.announced > 0 {
@@ -37,6 +38,6 @@ func TestSoleVoterCannotConfirmItsOwnData(t *testing.T) {
 		m.tick()
 	}
 	if known := m.Known(); err == nil || !m.fenced() || len(known) != 1 || known[0].Error() != changed.ErrSum.Error() {
-		t.Errorf("got %v, %v and the fence %q, want the mismatch and a fence", known, err, m.marker)
+		t.Errorf("got %v, %v and the fence %q, want the mismatch and a fence", known, err, m.marker())
 	}
 }
