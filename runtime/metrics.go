@@ -60,10 +60,10 @@ func storeMetrics(x *metrics.Metrics) mvcc.Metrics {
 	return mvcc.Metrics{
 		Puts: x.Puts, Deletes: x.Deletes, Txns: x.Txns, Ranges: x.Ranges,
 		PutBytes: x.PutBytes, CompactionKeys: x.CompactedKeys, CachedBytes: x.Own.ValueCacheBytes,
-		HashTimer: &mvcc.Timer{Start: func() func() {
+		HashTimer: func() func() {
 			timer := prometheus.NewTimer(x.HashRevDuration)
 			return func() { timer.ObserveDuration() }
-		}},
+		},
 	}
 }
 

@@ -79,13 +79,11 @@ type Metrics struct {
 	PutBytes       tracing.Gauge   // etcd_debugging_mvcc_total_put_size_in_bytes, since start
 	CompactionKeys tracing.Counter // etcd_debugging_mvcc_db_compaction_keys_total, records deleted
 	CachedBytes    tracing.Gauge   // sluice_mvcc_value_cache_bytes, slabs in use
-	HashTimer      *Timer          // etcd_mvcc_hash_rev_duration_seconds; optional
+	HashTimer      Timer           // etcd_mvcc_hash_rev_duration_seconds; optional
 }
 
-// Timer measures an operation for the store, which has no clock. Metrics refers to it by pointer to stay comparable.
-type Timer struct {
-	Start func() (done func())
-}
+// Timer starts to measure an operation for the store, which has no clock.
+type Timer func() (done func())
 
 // Result is what one write gave.
 type Result struct {

@@ -67,7 +67,7 @@ func (v *View) HashKVContext(ctx context.Context, rev int64) (hash uint32, compa
 		return 0, 0, 0, ErrFutureRev
 	}
 	if v.metrics.HashTimer != nil {
-		defer v.metrics.HashTimer.Start()()
+		defer v.metrics.HashTimer()()
 	}
 	keep, empty := v.keepAt(rev)
 	met := 0
