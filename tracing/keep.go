@@ -38,8 +38,8 @@ const (
 	pausesBefore = 10 * time.Second
 	// queriesPerSecond bounds the calls that a member answers.
 	queriesPerSecond = 1000
-	// questionsMax bounds the questions of one call. Release 0.10.0 refuses more than firstQuestionsMax in List.
-	questionsMax, firstQuestionsMax = 2048, 64
+	// questionsMax bounds the questions of one call.
+	questionsMax = 2048
 )
 
 var (
@@ -55,7 +55,7 @@ type (
 		Version int        `json:"v"`
 		From    uint64     `json:"from"`
 		List    []question `json:"ask"`
-		More    []question `json:"more,omitempty"`
+		More    []question `json:"more,omitempty"` // continues List; only read, because peers may split their list
 
 		Compact  int   `json:"compact,omitempty"`  // the newest compactVersion that the sender reads
 		Budgeted bool  `json:"budgeted,omitempty"` // the sender's tracing is off, and it rests if the response says so
@@ -184,8 +184,7 @@ func (t *Tracer) exportAsked(b *spanBuilder, q *question, story *Story) bool {
 }
 
 func (w wireQuestions) encode(list []question) ([]byte, error) {
-	n := min(len(list), firstQuestionsMax)
-	w.Version, w.Compact, w.List, w.More = keepVersion, compactVersion, list[:n], list[n:]
+	w.Version, w.Compact, w.List = keepVersion, compactVersion, list
 	return json.Marshal(w)
 }
 

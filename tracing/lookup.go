@@ -13,10 +13,11 @@ import (
 
 // A lookup has a budget, which keeps each query and its response within keepBytesMax.
 const (
+	outliersMax  = 64 // in one lookup
 	lookupBudget = 16 * questionsMax
 	readCost     = 4
 	questionCost = lookupBudget / questionsMax
-	outlierCost  = lookupBudget / firstQuestionsMax
+	outlierCost  = lookupBudget / outliersMax
 )
 
 // lookup asks the other members about a batch of requests. They return their timestamps and export their spans. A
@@ -131,7 +132,7 @@ func (l *lookup) prepare(s *subject, leader uint64, round Stamp) {
 		s.peers = l.others(0)
 		s.wantSpans(Context.ForPeers)
 		if trip.Context.Sampled && !trip.changesMembers() {
-			q.InEntry, q.Context, q.Contexts = true, nil, q.Context // an older member would export its part twice
+			q.InEntry = true
 		}
 		if trip.Code == 0 && r.export {
 			q.Revision = trip.Revision

@@ -3,6 +3,7 @@ package tracing
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"testing"
@@ -105,5 +106,13 @@ func TestCompactResponseOfAThrottledMemberIsATenthOfItsJSON(t *testing.T) {
 	}
 	if plain, err := json.Marshal(response); err != nil || 10*len(body) > len(plain) {
 		t.Errorf("%d bytes, and %d as JSON: %v", len(body), len(plain), err)
+	}
+}
+
+func TestQuestionsThatAPeerHasSplitAreAllRead(t *testing.T) {
+	body := fmt.Appendf(nil, `{"v":1,"compact":%d,"ask":[{"i":1}],"more":[{"i":2}]}`, compactVersion)
+	_, list, err := decodeQuestions(body)
+	if err != nil || len(list) != 2 || list[1].Index != 2 {
+		t.Errorf("got %+v, %v, want both questions", list, err)
 	}
 }
