@@ -114,7 +114,7 @@ func TestRejectionsOfAllMembersGiveTheCommonestReasonAndNoGroup(t *testing.T) {
 		sum.Merge(r.Read(3*second, time.Second))
 	}
 	const want = "Calls in the last 3 s: 3; 3 were rejected (mostly: malformed request, most recently 2 s ago)."
-	if sum.String() != want || sum.Groups != nil || sum.Count != 0 { // those two are all that an older member reads
+	if sum.String() != want || sum.Groups != nil || sum.Count != 0 {
 		t.Errorf("got %q with %v", sum, sum.Groups)
 	}
 }

@@ -22,13 +22,13 @@ const (
 	Slow    Outcome = "slow"
 	Refused Outcome = "refused"
 	Failed  Outcome = "failed" // Name is the gRPC code
-	// FailedWrite repeats the Failed calls that went to the log. Members up to 0.8.0 do not report it.
+	// FailedWrite repeats the Failed calls that went to the log.
 	FailedWrite Outcome = "failed-write"
 	Judged      Outcome = "judged" // Name is the verdict, and Where the member that it is about
 	Paused      Outcome = "paused" // pauses of the member Where, during which calls waited in its sockets
 )
 
-// The Name of these outcomes is a Reason. Members up to 0.9.0 report neither.
+// The Name of these outcomes is a Reason.
 const (
 	Rejected   Outcome = "rejected"
 	RefusedFor Outcome = "refused-for" // repeats the Refused calls
@@ -91,7 +91,7 @@ type Record struct {
 	SlowAbove float64 `json:"slow_above_s"`
 	Groups    []Group `json:"groups,omitempty"`
 
-	// Reasons has the groups with a Reason. They are apart, because older members take any of Groups for a fault.
+	// Reasons has the groups with a Reason. They are apart, because each of Groups stands for a fault.
 	Reasons   []Group `json:"reasons,omitempty"`
 	Unserved  float64 `json:"unserved,omitempty"`  // rejected attempts that reached no handler; Count lacks them
 	Conflicts float64 `json:"conflicts,omitempty"` // the Writes that were transactions with a failed comparison

@@ -36,7 +36,7 @@ func (r Record) String() string {
 }
 
 func commonest(reasons Group) string {
-	if reasons.Count == 0 { // from an older member
+	if reasons.Count == 0 { // a call and its reason are not counted in one step
 		return ""
 	}
 	return "mostly: " + reasons.Name + ", "

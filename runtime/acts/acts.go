@@ -128,7 +128,7 @@ func (w *Witness) Executed(r *wire.Request, changes []wire.Event, err error) {
 			client = p.client.String()
 		}
 		w.Events.Add(event.Act(event.Compaction, client, "compacted up to revision %d.", r.Compaction.Revision).
-			Keyed("compaction %d", r.Compaction.Revision)) // as older members report it
+			Keyed("compaction %d", r.Compaction.Revision)) // every member must use the same key
 	case revoke != nil:
 		if len(changes) >= manyKeys || len(changes) > 0 && w.foreign(revoke.ID, p.connected) {
 			w.Events.Add(leaseEnd(revoke.ID, p.client, deletedKeys(changes)))

@@ -80,8 +80,7 @@ func (w *Set) PublishHealth() {
 	})
 }
 
-// missingLinks reports the links that are down between other members. It reads their announcements, so it also covers
-// older members.
+// missingLinks reports the links that are down between other members. It reads their announcements.
 func (w *Set) missingLinks() (found []condition.Condition) {
 	names := map[uint64]string{}
 	for _, m := range w.stages.Store.Tables().Members.List() {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// advice is an instruction in a message, and what the operator does about it. The patterns also match release 0.8.0.
+// advice is an instruction in a message, and what the operator does about it.
 type advice struct {
 	pattern *regexp.Regexp
 	// follow takes the member that the message is about, and the submatches. It may decline.

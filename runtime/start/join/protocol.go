@@ -56,10 +56,10 @@ type applicant struct {
 	Source      string        `json:"source,omitempty"`  // --initial-restore, unless that is latest
 	Backups     *backups      `json:"backups,omitempty"` // nil until it has looked
 
-	// Release 0.8.0 lacks this. It is set once the founder has loaded the latest state.
+	// Continues is set once the founder has loaded the latest state.
 	Continues *backup.Predecessor `json:"continues,omitempty"`
 
-	// Release 0.10.0 lacks this. It follows the member's name, and says why its archive may not be empty.
+	// ArchiveObstacle follows the member's name, and says why its archive may not be empty.
 	ArchiveObstacle string `json:"archiveObstacle,omitempty"`
 }
 

@@ -30,7 +30,7 @@ type Status struct {
 	PromotesStandbys   bool `json:"promotesStandbys,omitempty"`   // announced only with Auto
 	ClientCertificates bool `json:"clientCertificates,omitempty"` // its clients need one; announced only with Auto
 
-	Founding *Founding `json:"founding,omitempty"` // nil up to release 0.9.0; never modified
+	Founding *Founding `json:"founding,omitempty"` // nil if not announced; never modified
 
 	Stored  uint64 `json:"stored,omitempty"`  // the last committed entry on its disk; older releases have only Applied
 	Due     uint64 `json:"-"`                 // an entry that some member had applied two polls before this status
@@ -86,7 +86,6 @@ type Archive struct {
 	Failing   bool          `json:"failing,omitempty"` // for so long that another member should try
 	Gap       bool          `json:"gap,omitempty"`     // this member's log may not continue the archive
 
-	// Release 0.3.0 has none of these.
 	Problem   string `json:"problem,omitempty"`   // a lasting fault that the lag may not show
 	BaseError string `json:"baseError,omitempty"` // why this member has been unable to upload a base
 	GapBefore int64  `json:"gapBefore,omitempty"` // a revision that recently followed some that cannot be restored
@@ -95,7 +94,6 @@ type Archive struct {
 	Keys      string `json:"keys,omitempty"`      // the fingerprint of this member's recipients
 	Ages      *Ages  `json:"ages,omitempty"`
 
-	// Older releases have none of these.
 	Keeps *Keeps `json:"keeps,omitempty"`
 	Idle  *Idle  `json:"idle,omitempty"`
 }
