@@ -61,16 +61,19 @@
 //
 // # Adding a stage
 //
-// Prefer a worker, unless requests pass through it.
+// Prefer a worker, unless requests pass through it. The hot path does not log or format strings, and pools what it can,
+// except Raft entries, which are shared with Raft and immutable. Work whose size a client chooses is done in slices.
+// Periodic work uses periodic.NewTicker. Speed never justifies breaking a principle of the design, and a second code
+// path or a new dependency between stages must save at least a tenth of the cost of a real load.
 //
 //  1. Model its package on stages/expire: the contract in doc.go, a pure core.go, and a shell that records a
 //     tracing.Stamp for each batch.
 //  2. Give it a meter in newMeters and meters.all, build it in Member.build, and connect it in adapters.go. Add its
 //     mailbox as package mailboxes describes, and its Gates to Member.meterGates. Declare its edges in stages.go, and
 //     give it a place in stageLoops and in Member.drain.
-//  3. Add it to words.js and map.js in server/diagnosis/statuspage/page, and to section 2 of design.md.
+//  3. Add it to words.js and map.js in server/diagnosis/statuspage/page, and to section 1 of design.md.
 //  4. For a span, follow Persist through package tracing: Trails, Story, parts.go, spans_stages.go and verdict.go. Map
 //     its verdict in internal/cause. No test notices a missing span, so add one to tests/observe.
 //
-// Rule: design.md sections 1 to 3; contract/disk-and-peer.md sections 5 and 7.
+// Rule: design.md sections 1 to 3 and 5; contract/disk-and-peer.md sections 5 and 7.
 package runtime

@@ -3,6 +3,8 @@
 // The table in table.go says what each file is for, what an unreadable one means, and whether an operator may copy or
 // delete it. The manual's page is generated from it, and the operations suite fails on a file that has no row. A file's
 // content belongs to the package that uses it. Names and formats are released, and do not change.
+//
+// None of these files may make etcd's own files unusable.
 package datadir
 
 import (

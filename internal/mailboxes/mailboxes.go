@@ -9,7 +9,7 @@
 //     is fixed.
 //  2. Create it with mailbox.New, in Member.build (runtime/member.go) or in its stage. Return it from Member.mailboxes,
 //     or from the stage's Mailboxes.
-//  3. In runtime/wiring.go, add an edge from each sender to the receiver. Build a new receiver in
+//  3. In runtime/stages.go or wiring.go, add an edge from each sender to the receiver. Build a new receiver in
 //     runtime/components.go. It needs a row in stageLoops with its own edges, which no test checks for omissions, and a
 //     step in Member.drain that closes its mailbox. Without that step, tests fail with "shutdown timed out".
 //  4. For a new setting, add a Spec to runtime/settings/table_pipeline.go, with the Type Messages, Min "1", Max

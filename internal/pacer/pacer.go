@@ -14,6 +14,9 @@
 //   - Jobs never wait for each other, so one that hangs stops no other.
 //
 // Full speed removes the rests. A job still writes in portions, because they also bound its memory and space.
+//
+// A job is charged for the work that it causes, not for the size of its request. For example, a compaction counts the
+// pages that bbolt rewrites, not the bytes that it deletes.
 package pacer
 
 import (

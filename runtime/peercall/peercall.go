@@ -1,4 +1,7 @@
 // Package peercall calls several peers at once, or the leader, outside the Raft protocol.
+//
+// Addresses are reused and responses can arrive late, so a message between members must identify its receiver and the
+// attempt that it belongs to.
 package peercall
 
 import (

@@ -33,6 +33,14 @@
 // them are kept, each for 30 election timeouts; further ones are sent without a term. When the stream to such a leader
 // closes, proposals are tried again at each tick. They stay bound until the leader proves to be alive without it.
 //
+// # Messages
+//
+// The code around Raft may start an election sooner, or delay a message until it is durable, but never drops a response
+// that Raft needs. It does ignore an acknowledgement beyond the end of the leader's log, which Raft cannot handle.
+//
+// What a member holds or sends because of a fault grows with the data that is missing, never with the number of reads
+// or the time that has passed.
+//
 // # Turns
 //
 // Each turn takes everything that waits in all inboxes, and makes one Ready of it. Work that nobody waits for wakes no

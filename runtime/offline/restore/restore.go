@@ -4,6 +4,8 @@
 // with a cluster ID that depends on the backup. All files are built in staging directories and the last step is a
 // rename, so a crash never leaves part of a restore that a member would start from.
 //
+// A request for a past revision or time is met exactly or refused; a nearby state is never substituted.
+//
 // Guard runs in every member, and stops one that has missed its cluster's restore.
 package restore
 

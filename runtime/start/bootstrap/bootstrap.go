@@ -2,6 +2,9 @@
 // starts it checks that the log and the database belong together and repairs what a crash left incomplete.
 //
 // Call Open, load the membership from the database, then call Reconcile. The Storage then holds raft's initial state.
+//
+// The checks come before the first repair, so the data of a directory or cluster that Sluice does not fully
+// understand is left unchanged.
 package bootstrap
 
 import (

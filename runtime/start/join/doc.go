@@ -20,6 +20,9 @@
 //     are not simultaneous, so it needs the same tickets in two rounds in a row. Without --initial-restore, every
 //     member must also have found its archive and its backup directory empty.
 //
+// A contact that does not respond never counts as empty: a cluster is founded only when every listed member says that
+// it has no data.
+//
 // The first state is a snapshot, which Raft sends to the others. If it is lost before any of them has it, they restart
 // and begin again.
 package join

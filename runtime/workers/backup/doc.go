@@ -12,4 +12,7 @@
 //
 // A quorum confirms that the member is up to date before each backup. Backups take at most half of the
 // time, and one is aborted if it would keep the database's mapping from growing.
+//
+// A single observation, such as a failed read, a listing or one member's clock, is never enough to delete a backup.
+// Every deletion is logged.
 package backup

@@ -5,6 +5,9 @@
 //
 // Where a Sluice member refuses calls, an etcd member has usually exited or accepts no connections, so clients avoid
 // it. Sluice stays reachable for diagnosis. Its errors are therefore chosen so that clientv3 repeats the call.
+// That helps only one client library, so a member that cannot serve also sends clients away by gRPC's own means.
+//
+// Each cause has one owner. Every refusal, probe and finding about it derives from there, so they cannot disagree.
 package serving
 
 //go:generate go test -run TestManualHasTheTable . -rewrite

@@ -1,4 +1,6 @@
 // Package sampling decides which requests are traced when not all of them can be.
+//
+// Whatever is dropped is counted and shown, and the rarest traces are dropped last; see [Priority].
 package sampling
 
 // Priority orders what is shed as the export queue fills. The lowest goes first.

@@ -1,5 +1,7 @@
 // Package connlimit keeps incoming connections from using the file descriptors that storage and peers need. A
 // connection above a limit waits in the kernel's listen queue until another one closes.
+//
+// At the limit, an idle connection gives way to a new one; see CloseIdle.
 package connlimit
 
 import (
