@@ -45,6 +45,7 @@ var runbookScenarios = map[string]func(*testing.T, *operator){
 var runbooksWithoutCommands = []string{
 	"A repair is stuck", "No failure tolerated", "Scrubs are overdue", "A volume is nearly full",
 	"A member is down", "There is no leader", "An unknown alarm", "Requests are rejected",
+	"Responses do not reach a client",
 	"The leader waits for its followers", "Watchers are behind", "A read view is held", "A clock is wrong",
 	"Connections are near the limit", "A certificate expires or does not load", "Log lines or spans are dropped",
 	"A setting is ignored", "A prefix quota is full", "Settings differ between members",
