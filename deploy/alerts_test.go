@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"fmt"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,24 +11,10 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/internal/gates"
-	"sluice/tests/testkit/external"
-	"sluice/tests/testkit/need"
 )
 
 // eachAlert has a quiet and a firing case for every alert.
 const eachAlert = "alerts_each_test.yaml"
-
-func TestAlertsFireOnlyWhenTheyShould(t *testing.T) {
-	external.Need(t)
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		need.SkipMissing(t, err)
-	}
-	out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "alerts_test.yaml", eachAlert).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-}
 
 func TestEveryAlertHasARunbook(t *testing.T) {
 	headings := strings.ReplaceAll(strings.ToLower(string(read(t, "../docs/runbooks.md"))), " ", "-")

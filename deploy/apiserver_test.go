@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package deploy
 
 import (
@@ -12,37 +14,12 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // The namespace enforces the strictest Pod Security level.
 const restrictedNamespace = `{apiVersion: v1, kind: Namespace, metadata: {name: ` + namespace + `, labels: {
   pod-security.kubernetes.io/enforce: restricted, pod-security.kubernetes.io/warn: restricted}}}`
-
-func TestKubeAPIServerAcceptsManifest(t *testing.T) {
-	longtest.Only(t)
-	api, m := startAPIServer(t, t.TempDir()), readManifest(t)
-	if err := create(api, "/api/v1/namespaces", restrictedNamespace); err != nil {
-		t.Fatal(err)
-	}
-
-	set := m.object("StatefulSet")
-	for _, mistake := range []struct{ old, new, want string }{
-		{"livenessProbe:", "livelinessProbe:", "unknown field"},
-		{"runAsNonRoot: true", "runAsNonRoot: false", "PodSecurity"},
-	} {
-		err := create(api, collection(set)+"?dryRun=All", strings.Replace(set.text, mistake.old, mistake.new, 1))
-		if err == nil || !strings.Contains(err.Error(), mistake.want) {
-			t.Errorf("planted mistake %q: got %v, want %q", mistake.new, err, mistake.want)
-		}
-	}
-	for _, o := range append(m, controllerObjects(t, set)...) {
-		if err := create(api, collection(o), o.text); err != nil {
-			t.Errorf("%s %s: %v", o.Kind, o.Metadata.Name, err)
-		}
-	}
-}
 
 func startAPIServer(t *testing.T, dir string, flags ...string) *process.APIServer {
 	t.Helper()

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package deploy
 
 import (
@@ -23,7 +25,6 @@ const (
 )
 
 func TestChartReleases(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	needTools(t, "helm", "kubectl", "bash", "git")
 	c := startControlPlane(t)
@@ -32,6 +33,9 @@ func TestChartReleases(t *testing.T) {
 	wantAccepted(t, c.api, "--set=replicaCount=1,tls.clientSecret=client,tls.clientCertAuth=false,trustedNetwork=true")
 
 	scenario := func(name, deploy string, manual chartManual, follow func(chartUser)) {
+		if !longtest.Includes(name, "helm-pinned") {
+			return
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			u := newChartUser(t, c, name, deploy, manual)

@@ -1,8 +1,9 @@
+//go:build integration || long
+
 package deploy
 
 import (
 	"encoding/json"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,14 +14,9 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"sluice/server/config"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/wait"
 )
-
-//go:generate env SLUICE_EXTERNAL_TESTS=1 go test -run TestGenerated -rewrite
-
-var rewrite = flag.Bool("rewrite", false, "rewrite kubernetes.yaml and the chart's generated files")
 
 const (
 	releasedManifest = "testdata/kubernetes-0.5.0.yaml"
@@ -47,30 +43,6 @@ func render(t *testing.T, args ...string) string {
 	needTools(t, "helm")
 	args = append([]string{"template", "sluice", "chart", "-n", namespace, withImage}, args...)
 	return strings.TrimPrefix(run(t, ".", noCluster, "helm", args...), "---\n") + "\n"
-}
-
-func wantGenerated(t *testing.T, path, want string) {
-	t.Helper()
-	if *rewrite {
-		testkit.Check(t, os.WriteFile(path, []byte(want), 0o644))
-	}
-	if string(read(t, path)) != want {
-		t.Errorf("%s is out of date: run go generate ./deploy", path)
-	}
-}
-
-func TestGeneratedChartFilesAreCurrent(t *testing.T) {
-	var names strings.Builder
-	entry := regexp.MustCompile("(?m)^- ((`[a-z0-9-]+`[†‡]*,? )+)\\(")
-	for _, match := range entry.FindAllStringSubmatch(string(read(t, "../docs/configuration.md")), -1) {
-		for name := range strings.FieldsSeq(match[1]) {
-			names.WriteString(strings.Trim(name, "`†‡,") + "\n")
-		}
-	}
-	wantGenerated(t, "chart/generated/settings.txt", names.String())
-	wantGenerated(t, "chart/generated/alerts.yaml", string(read(t, "alerts.yaml")))
-	wantGenerated(t, "chart/Chart.yaml", regexp.MustCompile(`(?m)^(version|appVersion): .*`).
-		ReplaceAllString(string(read(t, "chart/Chart.yaml")), "$1: "+config.Own))
 }
 
 func TestGeneratedManifestIsCurrent(t *testing.T) {

@@ -1,7 +1,8 @@
+//go:build integration || long
+
 package deploy
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,29 +17,6 @@ import (
 var grafanaVariables = strings.NewReplacer(
 	"$job", ".*", "$instance", ".*", "$mailbox", ".*", "$top", "2", "$__rate_interval", "2m", "$__range", "10m",
 )
-
-// A range query with topk returns every series that was ever on top.
-func TestTilesWithTopkAreInstantQueries(t *testing.T) {
-	var d struct {
-		Panels []struct {
-			Type, Title string
-			Targets     []struct {
-				Expr    string
-				Instant bool
-			}
-		}
-	}
-	if err := json.Unmarshal(read(t, "grafana/dashboards/sluice-stages.json"), &d); err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range d.Panels {
-		for _, target := range p.Targets {
-			if strings.Contains(target.Expr, "topk") && !target.Instant && !strings.Contains(target.Expr, "@ end()") {
-				t.Errorf("panel %q ranks its series anew at every step", p.Title)
-			}
-		}
-	}
-}
 
 func TestDashboardQueriesEvaluate(t *testing.T) {
 	external.Need(t)

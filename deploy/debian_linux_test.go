@@ -1,7 +1,8 @@
+//go:build integration || long
+
 package deploy
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,8 +11,6 @@ import (
 	"testing"
 	"time"
 )
-
-var _ = flag.Bool("deb", false, "build the Debian package and install it in a temporary directory")
 
 // Installs, upgrades, removes and purges the package with dpkg --root, which leaves the machine itself unchanged.
 func TestDebianPackageKeepsDataAndSettings(t *testing.T) {

@@ -1,9 +1,10 @@
+//go:build long
+
 package deploy
 
 import (
 	"crypto/sha256"
 	"debug/buildinfo"
-	"debug/elf"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,7 +15,6 @@ import (
 	"sluice/server/config"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jaeger"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/releases"
 )
@@ -23,7 +23,6 @@ import (
 // The steps of etcd's installers share the release, which is slow to build.
 // Nothing runs beside the README's commands, because their advice needs spare CPU time.
 func TestInstalledProgramRunsTheReadme(t *testing.T) {
-	longtest.Only(t)
 	needTools(t, "bash", "tar")
 	etcdctl := need.Oracle(t).Etcdctl
 	jaegerPath, err := jaeger.Program()
@@ -65,7 +64,6 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 }
 
 func TestReleasedReadmeStillWorks(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	needTools(t, "bash")
 	jaegerPath, err := jaeger.Program()
@@ -103,42 +101,6 @@ func installArchive(t *testing.T, archive string) (bin string) {
 	}
 	wantPrograms(t, bin, filepath.Join(top, "THIRD-PARTY-NOTICES"), archivePrograms...)
 	return bin
-}
-
-// wantPrograms checks that the programs are static, and that the notices cover every module in them.
-func wantPrograms(t *testing.T, bin, notices string, programs ...string) {
-	t.Helper()
-	var headings []string
-	for _, name := range programs {
-		if name == "etcdctl" || name == "etcdutl" {
-			wantText(t, name+" version", run(t, bin, nil, "./"+name, "version"), name+" version: "+config.Version)
-			headings = append(headings, "\ngo.etcd.io/etcd/"+name+"/v3 v"+config.Version+": LICENSE\n")
-		}
-		wantStatic(t, filepath.Join(bin, name))
-		info, err := buildinfo.ReadFile(filepath.Join(bin, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		headings = append(headings, info.GoVersion+": LICENSE\n")
-		for _, dependency := range info.Deps {
-			headings = append(headings, "\n"+dependency.Path+" "+dependency.Version+": ")
-		}
-	}
-	wantText(t, "THIRD-PARTY-NOTICES", string(read(t, notices)), headings...)
-}
-
-func wantStatic(t *testing.T, program string) {
-	t.Helper()
-	file, err := elf.Open(program)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = file.Close() }()
-	for _, segment := range file.Progs {
-		if segment.Type == elf.PT_INTERP {
-			t.Errorf("%s is dynamically linked", program)
-		}
-	}
 }
 
 // wantSBOM checks that the bill of materials has the checksum of each program, and lists each module in them once.

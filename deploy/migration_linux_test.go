@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package deploy
 
 import (
@@ -9,7 +11,6 @@ import (
 	"testing"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -57,7 +58,6 @@ ETCD_LISTEN_METRICS_URLS=http://10.0.0.%[1]d:2381
 }
 
 func TestMigrationPageLeadsFromEtcdToSluiceAndBack(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startEtcdServices(t)
 	step := func(heading string, count int) []string { return commandsUnder(t, "migrating.md", heading, count) }

@@ -1,3 +1,5 @@
+//go:build long
+
 package deploy
 
 import (
@@ -5,32 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"sluice/tests/testkit/longtest"
 )
 
-// commandsUnder returns the sh blocks of one section of a page.
-func commandsUnder(t *testing.T, page, heading string, count int) []string {
-	t.Helper()
-	return commandsIn(t, string(read(t, "../docs/"+page)), heading, count)
-}
-
-// commandsIn is commandsUnder for the text of a page.
-func commandsIn(t *testing.T, text, heading string, count int) (blocks []string) {
-	t.Helper()
-	_, section, _ := strings.Cut(text, "# "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n##")
-	for _, match := range shellBlock.FindAllStringSubmatch(section, -1) {
-		blocks = append(blocks, match[1])
-	}
-	if len(blocks) != count {
-		t.Fatalf("the page has %d blocks under %q, want %d", len(blocks), heading, count)
-	}
-	return blocks
-}
-
 func TestChangesRestartOneMemberAtATime(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for deployment, machines := range map[string]int{"systemd": 3, "Compose": 1, "StatefulSet": 1} {
 		t.Run(deployment, func(t *testing.T) {
@@ -72,7 +51,6 @@ func loadCertificates(t *testing.T, c *supervised) string {
 }
 
 func TestTurningOnTLSKeepsTheQuorum(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startSupervised(t)
 	c.on(0, "until etcdctl put written before; do sleep 1; done")
@@ -94,7 +72,6 @@ func TestTurningOnTLSKeepsTheQuorum(t *testing.T) {
 
 // The first member must report the mistake, because the cluster stops only at the last.
 func TestTurningOnTLSWithoutMemberUpdateIsReported(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startSupervised(t)
 	c.on(0, strings.Replace(loadCertificates(t, c), "etcdctl member update", "true", 1))

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package deploy
 
 import (
@@ -7,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,18 +16,8 @@ import (
 	"time"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
-	"sluice/tests/testkit/releases"
 	"sluice/tests/testkit/s3"
-)
-
-const productionPage = "../docs/production.md"
-
-var (
-	shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
-	exportLine = regexp.MustCompile(`(?m)^export .*\n`)
-	variable   = regexp.MustCompile(`ETCD_[A-Z_]+`)
 )
 
 // site stands in for the machines of the production page. Each is a directory and a set of loopback ports.
@@ -59,8 +50,6 @@ func newSite(t *testing.T) *site {
 		"chown -R sluice", "chown -R "+uid, "chown prometheus", "chown "+uid)
 	return s
 }
-
-var must = testkit.Check
 
 // local replaces the page's addresses and paths with the test's.
 func (s *site) local(root, text string) string {
@@ -144,15 +133,8 @@ func (s *site) startPrometheus(setup string) string {
 }
 
 func TestProductionPageLeadsToAWorkingCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	followProduction(t, string(read(t, productionPage)))
-}
-
-func TestReleasedProductionPageStillWorks(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	followProduction(t, testkit.ReleasedFile(t, releases.Latest(), "docs/production.md"))
 }
 
 // productionCommands is the page's blocks of commands.
@@ -228,20 +210,4 @@ func (s *site) wantStrangersRefused(root string) {
 			return err != nil && strings.Contains(out, want) && !strings.Contains(out, "curl: (60)")
 		}, func() string { return "want a refusal, got:\n" + out })
 	}
-}
-
-// The example's settings beyond its addresses are the checklist.
-func TestShippedFilesMirrorTheProductionSettings(t *testing.T) {
-	_, example, _ := strings.Cut(string(read(t, productionPage)), "\nETCD_CERT_FILE")
-	example, _, _ = strings.Cut("ETCD_CERT_FILE"+example, "\nEND\n")
-	for _, file := range []string{"sluice.env", "compose.yaml", "kubernetes.yaml"} {
-		shipped := variable.FindAllString(string(read(t, file)), -1)
-		for _, name := range variable.FindAllString(example, -1) {
-			// A container has a memory limit of its own.
-			if !slices.Contains(shipped, name) && (file == "sluice.env" || name != "ETCD_MEMORY_LIMIT") {
-				t.Errorf("%s does not mention %s", file, name)
-			}
-		}
-	}
-	wantText(t, "the unit", string(read(t, "sluice.service")), "\nReadWritePaths=-/var/backups/sluice\n")
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package deploy
 
 import (
@@ -7,11 +9,9 @@ import (
 	"testing"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 func TestProductionExampleSurvivesThreeTotalLosses(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, keyInPlace := range map[string]bool{"with the key on the members": true, "with the key kept away": false} {
 		t.Run(name, func(t *testing.T) {

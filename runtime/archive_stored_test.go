@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package runtime
 
 import (
@@ -7,14 +9,12 @@ import (
 
 	"sluice/runtime/offline/archive/replay"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/slow"
 )
 
 // The archives in testdata were written by Sluice 0.3.0 (v1) and 0.4.0, and the hashes are those of the clusters that
 // wrote them. Every later release must restore them, so never write them again. Each has a base with keys and a user,
 // and segments with a lease, a transaction, a compaction, a new member, users, roles and a login.
 func TestStoredArchivesAreRestored(t *testing.T) {
-	slow.Test(t)
 	for name, hashes := range map[string][]kvHash{
 		"v1/plain":        {{911290485, 5}, {2296726446, 6}},
 		"v1/encrypted":    {{1658889461, 5}, {2910822153, 6}},

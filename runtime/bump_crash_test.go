@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package runtime
 
 import (
@@ -18,7 +20,6 @@ import (
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/slow"
 )
 
 // tearingDisk calls crash before each write to the log, and after each of its records.
@@ -165,7 +166,6 @@ func wantBumpedIfAlone(t *testing.T, cfg Config, keys int) {
 }
 
 func TestNoCrashOfAForcedStartSkipsTheBump(t *testing.T) {
-	slow.Test(t)
 	voter := members.Add(members.Member{ID: 98, PeerURLs: []string{"http://127.0.0.1:8"}})
 	learner := members.Add(members.Member{ID: 99, PeerURLs: []string{"http://127.0.0.1:9"}, IsLearner: true})
 	for name, survivor := range map[string]struct {

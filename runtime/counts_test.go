@@ -2,7 +2,6 @@ package runtime
 
 import (
 	"fmt"
-	goruntime "runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,8 +11,6 @@ import (
 
 	"sluice/stages/propose"
 	"sluice/stages/wire"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/slow"
 )
 
 // defaults is a configuration with the daemon's default number of entries between two snapshots.
@@ -86,30 +83,6 @@ func TestTurnsPerPut(t *testing.T) {
 		}
 	}
 }
-
-// What a put allocates from the intake to the database, without a transport, at 64 callers.
-func TestAllocationsPerPut(t *testing.T) {
-	slow.Test(t)
-	longtest.OnlyWithoutRace(t) // the race detector allocates too
-	m := run(t, defaults(t))
-	defer stop(t, m)
-	put := putter(t, m)
-	puts := longtest.Pick(6400, 20_000)
-	many(put, 64, puts)
-	var before, after goruntime.MemStats
-	goruntime.ReadMemStats(&before)
-	many(put, 64, puts)
-	goruntime.ReadMemStats(&after)
-	objects := float64(after.Mallocs-before.Mallocs)/float64(puts) - 3 // the request and its key are the caller's own
-	bytes := float64(after.TotalAlloc-before.TotalAlloc) / float64(puts)
-	t.Logf("%.1f allocations, %.0f bytes per put", objects, bytes)
-	if objects > allocationsMax {
-		t.Errorf("%.1f allocations per put, at most %d are due", objects, allocationsMax)
-	}
-}
-
-// allocationsMax is what a put may allocate in the pipeline.
-const allocationsMax = 26
 
 // BenchmarkPut is the pipeline without a transport, at several numbers of callers. us/put is CPU.
 func BenchmarkPut(b *testing.B) {

@@ -3,7 +3,6 @@ package runtime
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -11,8 +10,6 @@ import (
 
 	"sluice/stages/propose"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/simnet"
-	"sluice/tests/testkit/slow"
 )
 
 const slowSync = 1200 * time.Millisecond // longer than the election timeout
@@ -82,34 +79,6 @@ func (c *slowCluster) wantFailover() {
 	c.kill(c.leader())
 	if next := c.members[c.leader()].replicate.Standing(); next.CommittedTerm <= term {
 		c.t.Errorf("%+v after term %d", next, term)
-	}
-}
-
-// The number of terms and the time depend on raft's random timeouts, so stages/replicate asserts them under a seed.
-func TestFailoverEndsOnSlowDisksAndLinks(t *testing.T) {
-	slow.Test(t)
-	const ms = time.Millisecond
-	for _, f := range []struct {
-		sync, link        time.Duration
-		noPreVote, loaded bool
-	}{
-		{}, {sync: 15 * ms}, {sync: 40 * ms}, {sync: slowSync}, {sync: 2 * slowSync}, {link: 100 * ms},
-		{sync: 40 * ms, link: 40 * ms}, {sync: slowSync, link: 40 * ms}, {sync: 40 * ms, noPreVote: true},
-		{sync: 400 * ms, loaded: true},
-	} {
-		for _, n := range []int{3, 5} {
-			t.Run(fmt.Sprintf("%d voters %+v", n, f), func(t *testing.T) {
-				inSlowCluster(t, n, !f.noPreVote, func(t *testing.T, c *slowCluster) {
-					c.slowAll(f.sync)
-					c.net.Set(simnet.Faults{DelayMin: f.link + ms, DelayMax: f.link + 2*ms})
-					if f.loaded {
-						defer c.write(c.members[c.followers()[0]])()
-					}
-					time.Sleep(5 * time.Second)
-					c.wantFailover()
-				})
-			})
-		}
 	}
 }
 

@@ -3,7 +3,6 @@ package runtime
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"sluice/stages/expire"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
-	"sluice/tests/testkit/longtest"
 )
 
 // inFenceCluster runs a test on members that cannot scrub each other, so that only the test lifts a fence.
@@ -93,34 +91,6 @@ func TestFencedMemberWithOnlyCompleteLogPassesItOn(t *testing.T) {
 		expectErr(t, "after a restart", c.members[fenced].Fenced(), fence.ErrFenced)
 		if value, _ := read(t, c.members[behind], "k"); value != "v" || c.leader() != behind {
 			t.Errorf("read %q, and member %d leads", value, c.leader())
-		}
-	})
-}
-
-func TestFencedLeaderSendsNoSnapshot(t *testing.T) {
-	longtest.Only(t)
-	inFenceCluster(t, 3, func(t *testing.T, c *cluster) {
-		c.stopAll()
-		for i := range c.configs {
-			c.configs[i].SnapshotCount, c.configs[i].CatchUpEntries, c.configs[i].LogBytes = 10, 2, 1
-		}
-		c.startAll()
-		leader, followers := c.members[c.leader()], c.followers()
-		c.stop(followers[0])
-		for i := range 40 {
-			put(t, leader, fmt.Sprint("k", i), strings.Repeat("v", 128<<10))
-		}
-		c.stop(followers[1])
-		leader.fence.Raise(fence.DataDiffers, "")
-		behind := c.start(followers[0])
-		time.Sleep(10 * time.Second)
-		if behind.Leader() != leader.MemberID() || behind.apply.Installed() != 0 {
-			t.Fatalf("%x leads, and %d snapshots were installed", behind.Leader(), behind.apply.Installed())
-		}
-		c.start(followers[1])
-		c.ready(followers[0])
-		if _, found := read(t, behind, "k39"); !found || behind.apply.Installed() == 0 || c.leader() != followers[1] {
-			t.Errorf("found %t after %d snapshots from member %d", found, behind.apply.Installed(), c.leader())
 		}
 	})
 }

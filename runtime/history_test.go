@@ -1,10 +1,11 @@
+//go:build integration || long
+
 package runtime
 
 import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -12,36 +13,11 @@ import (
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
-	"sluice/tests/testkit/slow"
 )
-
-// rewriteLog replaces the log by one without marks, as etcd writes it.
-func rewriteLog(t *testing.T, cfg Config, edit func(*wal.Contents)) {
-	t.Helper()
-	contents, err := wal.Read(wal.Disk{}, cfg.walDir(), wal.Snapshot{}, nil)
-	if err = errors.Join(err, os.RemoveAll(cfg.walDir())); err != nil {
-		t.Fatal(err)
-	}
-	edit(&contents)
-	w, err := wal.Create(wal.Config{Disk: cfg.Disk, Dir: cfg.walDir(), SegmentBytes: cfg.SegmentBytes}, contents.Metadata)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, e := range contents.Entries {
-		w.AppendEntry(e)
-	}
-	if !contents.HardState.IsZero() {
-		w.AppendState(contents.HardState)
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // etcd can apply entries that are not in its log yet. The log then ends early or still holds the entries that they
 // replace. The catch-up must also survive a power loss at any of its own disk operations.
 func TestLogCatchesUpWithADatabaseThatEtcdLeftAhead(t *testing.T) {
-	slow.Test(t)
 	for _, stale := range []uint64{0, 20} {
 		t.Run(fmt.Sprint(stale, " stale entries"), func(t *testing.T) {
 			cfg := testConfig(t, t.TempDir(), Mailboxes{})
@@ -88,17 +64,4 @@ func TestLogCatchesUpWithADatabaseThatEtcdLeftAhead(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestTornFoundingWriteIsRepeated(t *testing.T) {
-	cfg := testConfig(t, t.TempDir(), Mailboxes{})
-	m, err := New(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.Abandon()
-	rewriteLog(t, cfg, func(c *wal.Contents) { c.HardState = wal.HardState{} })
-	m = run(t, cfg)
-	defer stop(t, m)
-	put(t, m, "k", "v")
 }

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package runtime
 
 import (
@@ -20,7 +22,6 @@ import (
 	"sluice/stages/replicate/peer"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/slow"
 )
 
 // death is the end of one member, in the midst of something: from the moment on nothing that it does has an effect.
@@ -105,7 +106,6 @@ func newDeath(n int) *death {
 // A member that dies at any point of the reception and installation of a snapshot starts again, with the old state or
 // with the new one, and comes to what the others have.
 func TestInstallSurvivesDeath(t *testing.T) {
-	slow.Test(t)
 	for name, boxes := range costlySizes() {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -235,7 +235,6 @@ func (w *wrongOnce) SaveDB(index uint64, r io.Reader) (int64, error) {
 // A received database that is not as of the entry of its snapshot is refused before the log speaks of it: the member
 // lives, and takes the next one.
 func TestWrongDatabaseIsRefused(t *testing.T) {
-	slow.Test(t)
 	var wrong *wrongOnce
 	inCluster(t, 3, func(c *Config) {
 		c.CatchUpEntries, c.SnapshotCount = 10, 30

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
@@ -20,7 +19,6 @@ import (
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/slow"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -37,7 +35,7 @@ func testConfig(t testing.TB, dir string, boxes Mailboxes) Config {
 		InitialClusterToken: "etcd-cluster", NewCluster: true, Heartbeat: 100 * time.Millisecond, Election: time.Second,
 		PreVote: true, SnapshotCount: 50, CatchUpEntries: 5000, WALsMax: 5, SnapshotsMax: 5, LearnersMax: 1,
 		RequestBytesMax: 1572864, Version: members.Version{Major: 3, Minor: 7, Patch: 3}, TokenTTL: time.Minute,
-		UnsyncedBytes: 16 << 20, Mailboxes: boxes, Logger: log, UnreadViews: 1, SegmentBytes: longtest.Pick[int64](1<<20, 0),
+		UnsyncedBytes: 16 << 20, Mailboxes: boxes, Logger: log, UnreadViews: 1, SegmentBytes: longtest.PickForIntegration[int64](1<<20, 0),
 	}
 }
 
@@ -133,36 +131,6 @@ func TestMember(t *testing.T) {
 			}
 			stop(t, m)
 		})
-	}
-}
-
-// A lease that runs out takes its keys with it.
-func TestLeaseRunsOut(t *testing.T) {
-	slow.Test(t)
-	m := run(t, testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{}))
-	defer stop(t, m)
-	grant := &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: -7, TTL: 1}}
-	if r, err := m.Propose(t.Context(), &wire.Request{Other: grant}, propose.Client); err != nil || r.Err != nil {
-		t.Fatal(err, r.Err)
-	}
-	stream := m.OpenWatch(watch.StreamConfig{})
-	defer stream.Close()
-	if err := stream.Create(t.Context(), watch.CreateRequest{Key: []byte("k"), NoPut: true}); err != nil {
-		t.Fatal(err)
-	}
-	put := &wire.Request{Put: &wire.PutRequest{Key: []byte("k"), Lease: -7}}
-	if r, err := m.Propose(t.Context(), put, propose.Client); err != nil || r.Err != nil {
-		t.Fatal(err, r.Err)
-	}
-	for deleted := 0; deleted == 0; {
-		msg, err := stream.Next(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		deleted += len(msg.Events)
-	}
-	if _, err := m.Renew(t.Context(), -7); err == nil {
-		t.Error("a revoked lease was renewed")
 	}
 }
 

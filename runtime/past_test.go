@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package runtime
 
 import (
@@ -10,8 +12,6 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"sluice/stages/replicate/peer"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/slow"
 	"sluice/tracing/metrics"
 )
 
@@ -43,7 +43,6 @@ func gauge(t *testing.T, g interface{ Write(*dto.Metric) error }) float64 {
 // was written while that was on its way and being installed comes from the leader's segments, and the leader's memory
 // stays bounded all along.
 func TestJoinerGetsOneSnapshot(t *testing.T) {
-	slow.Test(t)
 	const bound, value = 64 << 10, 4 << 10
 	bases := map[string]*slowDatabases{}
 	change := func(c *Config) {
@@ -79,7 +78,7 @@ func TestJoinerGetsOneSnapshot(t *testing.T) {
 			t.Errorf("segments keep %.0f bytes for the joiner", got)
 		}
 		close(base.allowed)
-		write(longtest.Pick(100, 500)) // while it is installed
+		write(500) // while it is installed
 		c.ready(i)
 		c.same()
 		if n := base.came.Load(); n != 1 {

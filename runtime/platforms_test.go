@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package runtime
 
 import (
@@ -31,7 +33,7 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 // Type-checking finds missing platform files and constants that overflow 32 bits in seconds. Cross-compiling the
 // daemon and its dependencies takes minutes for each platform.
 func TestDaemonTypeChecksOnOtherPlatforms(t *testing.T) {
-	longtest.Only(t)
+	longtest.OnlyWithoutRace(t)
 	external.Need(t)
 	for goos, goarch := range map[string]string{"darwin": "arm64", "linux": "386"} {
 		list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap",

@@ -1,14 +1,13 @@
+//go:build integration || long
+
 package runtime
 
 import (
 	"testing"
 	"time"
-
-	"sluice/tests/testkit/slow"
 )
 
 func TestSlowDiskFailsProbesOnlyIfClientsAreBetterOffElsewhere(t *testing.T) {
-	slow.Test(t)
 	for name, test := range map[string]struct {
 		members, slow int
 		sync          time.Duration

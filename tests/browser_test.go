@@ -1,3 +1,5 @@
+//go:build long
+
 package tests
 
 import (
@@ -9,20 +11,18 @@ import (
 
 	"sluice/bench/programs"
 	"sluice/tests/testkit/external"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // TestPageInBrowser runs the tests of tests/browser, a module of its own, where there is a browser.
 func TestPageInBrowser(t *testing.T) {
-	longtest.Only(t)
 	external.Need(t)
 	if _, err := exec.LookPath("chromium"); err != nil {
 		need.SkipMissing(t, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 7*time.Minute)
 	defer cancel()
-	test := exec.CommandContext(ctx, "go", "test", "-count=1", "-timeout=6m", "-v", "./...")
+	test := exec.CommandContext(ctx, "go", "test", "-tags=long", "-count=1", "-timeout=6m", "-v", "./...")
 	test.Dir = filepath.Join(programs.Root(), "tests", "browser")
 	out, err := test.CombinedOutput()
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package tests
 
 import (
@@ -6,13 +8,11 @@ import (
 
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jaeger"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // .ci/run runs this test first, so that no suite has to build a program while its members run.
 func TestProgramsOfTheLongFormBuild(t *testing.T) {
-	longtest.Only(t)
 	etcd := need.Oracle(t)
 	kubeadm, apiServer := need.Kubeadm(t)
 	jaegerPath, err := jaeger.Program()

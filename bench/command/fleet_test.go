@@ -1,3 +1,5 @@
+//go:build long
+
 package command_test
 
 import (
@@ -13,7 +15,6 @@ import (
 
 	"sluice/bench/command/measure"
 	"sluice/bench/load/fleet"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -23,7 +24,6 @@ func startFleet(t *testing.T, args ...string) *program {
 }
 
 func TestFleetRunsEveryPhase(t *testing.T) {
-	longtest.Only(t)
 	saved, page := filepath.Join(t.TempDir(), "fleet.json"), filepath.Join(t.TempDir(), "fleet.html")
 	out := startFleet(t, "--nodes", "50", "--json", saved, "--report", page).finish(0)
 	wantAll(t, out, "CPU time of one period", "Result: 50 nodes")

@@ -1,3 +1,5 @@
+//go:build long
+
 package command_test
 
 import (
@@ -15,7 +17,6 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/longtest"
 )
 
 // services is an OTLP collector that records the service names and trace IDs that it sees.
@@ -43,7 +44,6 @@ func (s *services) Export(
 }
 
 func TestLocalTracesTheFirstPutUnderEachMembersName(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -67,7 +67,6 @@ func TestLocalTracesTheFirstPutUnderEachMembersName(t *testing.T) {
 }
 
 func TestBenchmarkAndAdviceLinkToATraceThatTheCollectorHas(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -103,7 +102,6 @@ func TestBenchmarkAndAdviceLinkToATraceThatTheCollectorHas(t *testing.T) {
 }
 
 func TestLocalSaysWhenTracesAreLost(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package command_test
 
 import (
@@ -15,12 +17,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/command/measure"
 	"sluice/bench/load/recording"
 	"sluice/bench/process"
-	"sluice/bench/report/saved"
 	"sluice/internal/sleep"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -136,22 +135,6 @@ func TestRecordingIsPrivateAndReplaysEveryWrite(t *testing.T) {
 	wantAll(t, start(t, nil, "bench", "--replay", file, "--json", file).finish(2), "would be overwritten")
 	wantAll(t, start(t, nil, "bench", "record", "--endpoints", d.Client, "--out", file).finish(1), "exists")
 	wantAll(t, start(t, nil, "bench", "--replay", report).finish(2), "not written by sluice bench record")
-}
-
-func TestSearchFindsTheSpeedThatASlowDiskAllows(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	etcd := need.Oracle(t).Etcd
-	file, results := recordTraffic(t, etcd), filepath.Join(t.TempDir(), "etcd.json")
-	search := []string{"bench", "--replay", file, "--speed", "max", "--duration", "1s", "--latency", "500ms"}
-	start(t, nil, append(search, "--server", etcd, "--json", results)...).finish(0)
-	fast, err := saved.Read[measure.StageResults](results)
-	must(t, err)
-	if fast.Run.Replay.Most < 1 {
-		t.Errorf("etcd does not carry its own traffic: %+v", fast.Run)
-	}
-	out := start(t, nil, append(search, "--slow-disk", "600ms", "--against", results)...).finish(0)
-	wantAll(t, out, "this traffic can grow not at all on sluice-", " times on etcd 3.7.4")
 }
 
 func TestSilentMemberEndsTheRecording(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package command_test
 
 import (
@@ -5,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -16,7 +17,6 @@ func besideEtcd(t *testing.T, args string) string {
 }
 
 func TestShapesRunOnBothServers(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	names := []string{"deleted-first", "lease-user-put", "watch-resume"}
 	out := besideEtcd(t, "./bench compare shapes --factor 0.02 --attempts 1 --only "+strings.Join(names, ","))
@@ -27,7 +27,6 @@ func TestShapesRunOnBothServers(t *testing.T) {
 }
 
 func TestFailedShapeIsNotCountedAsUnmarked(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	env := []string{"SLUICE_ETCD=" + filepath.Dir(need.Oracle(t).Etcd)}
 	out := start(t, env, "./bench", "compare", "shapes", "--only", "keys-hot", "--sluice-flags=--square").finish(1)
@@ -37,7 +36,6 @@ func TestFailedShapeIsNotCountedAsUnmarked(t *testing.T) {
 // The command fails if a key is missing after the restart or the compaction. Half of these values are empty,
 // and a record has no field for such a value.
 func TestStoreTakesBothServersThroughEveryStep(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	out := besideEtcd(t, "./bench compare store --keys 1000 --revisions 50 --value-bytes 1")
 	for _, step := range []string{"written directly", "first linearizable read", "no compaction", "50 old revisions"} {

@@ -1,3 +1,5 @@
+//go:build long
+
 package command_test
 
 import (
@@ -9,13 +11,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
-
-	"sluice/tests/testkit/longtest"
 )
 
 // A delay is a lower bound, which a busy machine cannot break.
 func TestSlowDiskDelaysTheWritesOfALocalMember(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const delay = 100 * time.Millisecond
 	port := freePort(t)

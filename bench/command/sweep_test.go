@@ -1,3 +1,5 @@
+//go:build long
+
 package command_test
 
 import (
@@ -12,14 +14,12 @@ import (
 	"sluice/bench/process"
 	"sluice/bench/report/saved"
 	"sluice/server/cli/tune"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 var conclusion = regexp.MustCompile(`Result: (no difference beyond noise|.* run: sluice tune .*=\w+)$`)
 
 func TestSweepMeasuresEveryCombination(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	file, page := filepath.Join(t.TempDir(), "sweep.json"), filepath.Join(t.TempDir(), "sweep.html")
 	out := start(t, nil, "bench", "sweep", "-vary", "mailbox-persist=1,64", "-vary", "--mailbox-apply=1,8",
@@ -46,7 +46,6 @@ func TestSweepMeasuresEveryCombination(t *testing.T) {
 }
 
 func TestSweepAddsTheDefaultAndReportsValuesThatFail(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	earlier, err := filepath.Abs("testdata/sweep.json")
 	must(t, err)
@@ -56,7 +55,6 @@ func TestSweepAddsTheDefaultAndReportsValuesThatFail(t *testing.T) {
 }
 
 func TestSweepRestoresEachMembersOwnSettings(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	cluster, err := process.NewCluster(slices.Repeat([]string{need.Sluice(t)}, 3), t.TempDir(), false)
 	must(t, err)

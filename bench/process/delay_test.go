@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package process_test
 
 import (
@@ -8,15 +10,8 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/bench/programs"
 	"sluice/tests/testkit/need"
 )
-
-func TestMain(m *testing.M) {
-	code := m.Run()
-	programs.CleanUp()
-	os.Exit(code)
-}
 
 // A daemon whose syncs are delayed takes that long for a put and is the process that is measured.
 func TestDelaySyncs(t *testing.T) {

@@ -1,4 +1,4 @@
-//go:build !race
+//go:build long && !race
 
 // Under the race detector sync.Pool drops items at random, so allocation counts are meaningless.
 
@@ -17,14 +17,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
-
-	"sluice/tests/testkit/longtest"
 )
 
 // Bounds the daemon's total allocations per put and get, with 64 clients on 8 connections. The grpc-go transport adds
 // about 50 to each. Idle watches must add none.
 func TestAllocationsPerRequest(t *testing.T) {
-	longtest.Only(t)
 	p := launch(t, t.TempDir(), nil, "http")
 	p.await("successfully notified init daemon")
 	var clients [8]*clientv3.Client

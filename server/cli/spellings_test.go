@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/settings"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -84,26 +82,6 @@ func (m soleMember) run(etcd, dir string, args ...string) string {
 	return identity
 }
 
-func TestRespelledConfigurationGivesEtcdsIdentity(t *testing.T) {
-	t.Parallel()
-	etcd := need.Oracle(t).Etcd
-	cases := [][]string{
-		{"--initial-advertise-peer-urls=http://[::1]:PORT", "--initial-cluster=m=http://[0:0:0:0:0:0:0:0001]:PORT"},
-		{"--initial-cluster=m= HTTP://127.0.0.1:0PORT\r", "--log-outputs=stderr,file://DIR/a.log"},
-		{"--initial-cluster=m=http://[::ffff:127.0.0.1]:PORT,", "--initial-cluster-token="},
-		{"--name=", "--initial-cluster==http://127.0.0.1:PORT", "--log-level=dpanic"},
-		{"--enable-log-rotation", "--log-outputs=stderr,stdout", "--v2-deprecation=write-only,gone"},
-		{"--initial-cluster=m=http://user:password@127.0.0.1:PORT", "--auth-token=", "--log-level="},
-	}
-	for _, args := range cases[:longtest.Pick(2, len(cases))] {
-		m := newSoleMember(t)
-		want, got := m.run(etcd, t.TempDir(), args...), m.run("", t.TempDir(), args...)
-		if got != want || want == "" {
-			t.Errorf("%q: Sluice is %q, etcd %q", args, got, want)
-		}
-	}
-}
-
 func TestRestartIgnoresTheInitialCluster(t *testing.T) {
 	t.Parallel()
 	m, dir := newSoleMember(t), t.TempDir()
@@ -113,30 +91,6 @@ func TestRestartIgnoresTheInitialCluster(t *testing.T) {
 	p.stop(syscall.SIGTERM)
 	if again := m.run("", dir, "--initial-cluster=m=,${PEERS}"); again != first || first == "" {
 		t.Errorf("%q has restarted as %q", first, again)
-	}
-}
-
-// Templates produce 0 and -1 for any number, and the stages see these values only at start-up. etcd runs only if Sluice
-// fails.
-func TestZeroAndNegativeNumbersStartWhereEtcdStarts(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	etcd := need.Oracle(t).Etcd
-	for _, group := range settings.Table() {
-		for _, s := range group.Specs {
-			if group.Extension || s.FileOnly || !s.Type.Numeric() || s.Requires != "" {
-				continue
-			}
-			for _, value := range []string{"0", "-1"} {
-				if s.Type == settings.Duration {
-					value += "s"
-				}
-				m, flag := newSoleMember(t), "--"+s.Name+"="+value
-				if m.run("", t.TempDir(), flag) == "" && m.run(etcd, t.TempDir(), flag) != "" {
-					t.Errorf("only etcd starts with %s", flag)
-				}
-			}
-		}
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package cli
 
 import (
@@ -10,7 +12,6 @@ import (
 	"testing"
 
 	"sluice/tests/testkit/need"
-	"sluice/tests/testkit/slow"
 )
 
 // specialFiles returns the names of everything in dir that is neither a regular file nor a directory.
@@ -30,7 +31,6 @@ func specialFiles(t *testing.T, dir string) (names []string) {
 
 // The cases share a data directory, so each starts on what the one before it left after SIGKILL.
 func TestMemberNamedEtcdKeepsOnlyPlainFilesInItsDataDirectory(t *testing.T) {
-	slow.Test(t)
 	t.Parallel()
 	const etcd = "/usr/local/bin/etcd"
 	dir, client, peer := t.TempDir(), "http://"+need.Address(t), "http://"+need.Address(t)

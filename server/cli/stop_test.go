@@ -1,12 +1,11 @@
+//go:build integration || long
+
 package cli
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -23,47 +22,8 @@ import (
 
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/wait"
 )
-
-// breakOnSignal injects a disk fault at SIGUSR1. "file=device" replaces every descriptor of the file with the device,
-// so that I/O on it fails. A regular file given as the device is opened read-only.
-const breakOnSignal = "SLUICE_TEST_BREAK"
-
-// awaitBreak waits for the signal. It runs in the daemon.
-func awaitBreak(rule string) {
-	pattern, device, _ := strings.Cut(rule, "=")
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGUSR1)
-	<-signals
-	mode := os.O_RDONLY
-	if strings.HasPrefix(device, "/dev/") {
-		mode = os.O_RDWR
-	}
-	with, err := os.OpenFile(device, mode, 0)
-	if err != nil {
-		panic(err)
-	}
-	fds, err := os.ReadDir("/proc/self/fd")
-	if err != nil {
-		panic(err)
-	}
-	for _, fd := range fds {
-		target, err := os.Readlink("/proc/self/fd/" + fd.Name())
-		if err != nil {
-			continue
-		}
-		if ok, _ := filepath.Match(pattern, filepath.Base(target)); !ok {
-			continue
-		}
-		if n, _ := strconv.Atoi(fd.Name()); n != int(with.Fd()) {
-			if err := replaceDescriptor(int(with.Fd()), n); err != nil {
-				panic(err)
-			}
-		}
-	}
-}
 
 // load is a client workload: four writers of increasing numbers, a watch, a lease keep-alive and an unread range
 // stream.
@@ -232,7 +192,6 @@ func (p *process) severe() (messages []string) {
 // SIGTERM stops the process despite in-flight puts and open streams. A second signal has no effect, acknowledged
 // writes survive, and the next start is clean.
 func TestSignalUnderLoad(t *testing.T) {
-	slow.Test(t)
 	for name, args := range map[string][]string{"default": nil, "size 1": testkit.TinyMailboxes()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -262,7 +221,6 @@ func TestSignalUnderLoad(t *testing.T) {
 // A disk failure ends the process with exit code 1 and one log line, even with open streams. Acknowledged
 // writes survive.
 func TestBrokenDiskEndsTheProcess(t *testing.T) {
-	slow.Test(t)
 	if goruntime.GOOS != "linux" {
 		need.SkipMissing(t, errors.New("a disk is broken by way of /proc/self/fd"))
 	}

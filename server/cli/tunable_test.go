@@ -2,22 +2,18 @@ package cli
 
 import (
 	"encoding/json"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"sluice/internal/datadir"
 	"sluice/runtime/settings"
-	"sluice/tests/testkit/longtest"
 )
 
 // tune runs sluice tune in the daemon's directory.
@@ -208,24 +204,5 @@ func TestStartupValueAboveTheMaximumExtendsTheRange(t *testing.T) {
 	p.await("successfully notified init daemon")
 	if got := p.setting("raft-uncommitted-bytes"); got.Value != "1GiB" || got.Max != "1GiB" {
 		t.Errorf("got %+v", got)
-	}
-}
-
-func TestRaftReadTimeoutReachesThePeerListener(t *testing.T) {
-	longtest.Only(t)
-	const timeout = 7 * time.Second
-	p := launch(t, t.TempDir(), nil, "http", "--raft-read-timeout="+timeout.String())
-	address := p.await("serving peer traffic")["address"].(string)
-	start := time.Now()
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = conn.Close() }()
-	if err := conn.SetDeadline(start.Add(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.ReadAll(conn); err != nil || time.Since(start) < timeout {
-		t.Errorf("an idle connection ended after %v with error %v, want at least %v", time.Since(start), err, timeout)
 	}
 }

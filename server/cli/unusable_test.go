@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package cli
 
 import (
@@ -9,13 +11,9 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/config"
-	"sluice/tests/testkit/slow"
 )
 
-const ignoredMessage = "setting is unusable and ignored"
-
 func TestValueThatFailsAtSetUpStopsOnlyItsFeature(t *testing.T) {
-	slow.Test(t)
 	const tracingOn = "--enable-distributed-tracing"
 	for _, c := range []struct {
 		name, value string
@@ -62,27 +60,7 @@ func TestValueThatFailsAtSetUpStopsOnlyItsFeature(t *testing.T) {
 	}
 }
 
-func TestAdminSocketInUseIsIgnoredAsVariable(t *testing.T) {
-	dir, env := t.TempDir(), []string{"ETCD_ADMIN_SOCKET=socket"}
-	launch(t, dir, env, "http").await("serving settings")
-	second := launch(t, dir, env, "http", "--data-dir=second")
-	second.await(ignoredMessage)
-	second.await("serving settings")
-	if out, err := command(t, dir, nil, "tune", "--data-dir=second").CombinedOutput(); err != nil {
-		t.Errorf("tune: %v\n%s", err, out)
-	}
-}
-
-func TestUnusableFlagOfAFeatureThatAVariableEnablesIsAnError(t *testing.T) {
-	p := launch(t, t.TempDir(), []string{"ETCD_ARCHIVE_URL=archive", "ETCD_ARCHIVE_KEEP=1h"}, "http",
-		"--archive-recipient=nobody")
-	if code := p.status().ExitStatus(); code != 1 {
-		t.Errorf("exit status %d", code)
-	}
-}
-
 func TestMemberWithDataStartsWhateverTheVariablesOfItsOwnSettingsHold(t *testing.T) {
-	slow.Test(t)
 	for _, value := range []string{"*/30", "-1", "0", "1", "7d", "4000000000000000000"} {
 		t.Run(value, func(t *testing.T) {
 			var env []string

@@ -80,7 +80,7 @@ func TestDroppedSettingsWarnWithTheRightName(t *testing.T) {
 func TestCorrectConfigurationGetsNoWarning(t *testing.T) {
 	for _, s := range []start{
 		{args: "--name=a --name=a --feature-gates=PriorityRequest=1 --feature-gates=LeaseCheckpoint=1"},
-		{args: "--data-dir=/données --peer-client-cert-auth=false", env: []string{"SLUICE_LONG_TESTS=1", "NAME=a"}},
+		{args: "--data-dir=/données --peer-client-cert-auth=false", env: []string{"SLUICE_PROGRAM=a", "NAME=a"}},
 		{file: "---\nname: a\nwal-dir:\nclient-transport-security:\n  cert-file:\n---\n# end",
 			env: []string{"ETCD_CONFIG_FILE=config.yaml"}},
 	} {

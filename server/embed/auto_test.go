@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package embed_test
 
 import (
@@ -10,7 +12,6 @@ import (
 
 	"sluice/server/embed"
 	"sluice/tests/testkit/need"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/wait"
 )
 
@@ -25,7 +26,6 @@ func autoConfig(t *testing.T, name string, flags ...string) embed.Config {
 }
 
 func TestEmbeddedClusterFoundsItselfAndReplacesAMember(t *testing.T) {
-	slow.Test(t)
 	c, err := embed.StartCluster(wait.Context(t), autoConfig(t, "a"), autoConfig(t, "b"), autoConfig(t, "c"))
 	must(t, err)
 	defer func() { must(t, c.Close()) }()
@@ -46,7 +46,6 @@ func TestEmbeddedClusterFoundsItselfAndReplacesAMember(t *testing.T) {
 }
 
 func TestCancellingAWaitingMemberReleasesItsPortsAndDirectory(t *testing.T) {
-	slow.Test(t)
 	alone := autoConfig(t, "a")
 	paired := alone
 	paired.Flags = []string{auto, "--initial-cluster=a=" + alone.PeerURLs[0] + ",b=" + unavailablePeer(t)}
@@ -66,7 +65,6 @@ func TestCancellingAWaitingMemberReleasesItsPortsAndDirectory(t *testing.T) {
 }
 
 func TestClusterWithABadSourceDoesNotStart(t *testing.T) {
-	slow.Test(t)
 	_, err := embed.StartCluster(wait.Context(t), autoConfig(t, "a", "--initial-restore=missing.db"), autoConfig(t, "b"))
 	wantError(t, err, "missing.db: no such file")
 }

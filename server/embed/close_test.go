@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package embed_test
 
 import (
@@ -12,12 +14,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/server/embed"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/wait"
 )
 
 func TestCloseWaitsForReadsWhoseClientsHaveLeft(t *testing.T) {
-	slow.Test(t)
 	const batches, batchKeys, readers = 32, 128, 4
 	cfg := embed.Config{DataDir: t.TempDir(), Flags: []string{"--unsafe-no-fsync"}, ShutdownGrace: time.Millisecond}
 	m := startReady(t, cfg)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package embed_test
 
 import (
@@ -14,13 +16,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/server/embed"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/slowlink"
 	"sluice/tests/testkit/wait"
 )
 
 func TestCloseDeliversResponsesOverASlowLink(t *testing.T) {
-	slow.Test(t)
 	sockets, err := os.MkdirTemp("", "") // the path of t.TempDir is too long for a socket
 	must(t, err)
 	defer func() { must(t, os.RemoveAll(sockets)) }()
@@ -56,7 +56,6 @@ func TestCloseDeliversResponsesOverASlowLink(t *testing.T) {
 }
 
 func TestCloseDeliversJSONOverASlowLink(t *testing.T) {
-	slow.Test(t)
 	onEveryHTTPServer(t, func(t *testing.T, m *embed.Member, c *http.Client) {
 		const valueBytes = 450_000
 		url := m.ClientURLs()[0]

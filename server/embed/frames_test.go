@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package embed_test
 
 import (
@@ -5,12 +7,10 @@ import (
 	"testing"
 
 	"sluice/server/embed"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/tinyframes"
 )
 
 func TestRequestsInTinyFramesHoldMemoryInProportion(t *testing.T) {
-	slow.Test(t)
 	for transport, allowance := range map[string]tinyframes.Allowance{
 		"native": tinyframes.ByData, "grpc-go": tinyframes.ByFrame,
 	} {

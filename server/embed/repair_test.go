@@ -1,3 +1,5 @@
+//go:build long
+
 package embed_test
 
 import (
@@ -7,12 +9,10 @@ import (
 	"testing"
 
 	"sluice/server/embed"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
 func TestMemberStopsForARepairThatTheNextStartDoes(t *testing.T) {
-	longtest.Only(t)
 	var configs []embed.Config
 	for range 3 {
 		configs = append(configs, embed.Config{

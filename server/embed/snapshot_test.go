@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package embed_test
 
 import (
@@ -14,7 +16,6 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/server/embed"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/wait"
 )
 
@@ -129,7 +130,6 @@ func (j *joining) rewrite(t *testing.T, rounds int) {
 }
 
 func TestLostSnapshotReceiverDoesNotFillTheLeader(t *testing.T) {
-	slow.Test(t)
 	for name, dies := range map[string]bool{"stalled": false, "dead": true} {
 		t.Run(name, func(t *testing.T) {
 			j := startJoining(t)
@@ -151,7 +151,6 @@ func TestLostSnapshotReceiverDoesNotFillTheLeader(t *testing.T) {
 }
 
 func TestBrokenSnapshotTransferResumesWhileTheLeaderTakesWrites(t *testing.T) {
-	slow.Test(t)
 	j := startJoining(t)
 	j.rewrite(t, 1) // reuses free pages in the part that was sent
 	j.relay.breakHalted()

@@ -5,14 +5,12 @@ import (
 	"runtime"
 	"slices"
 	"testing"
-	"time"
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"sluice/server/h2"
-	"sluice/tests/testkit/slow"
 )
 
 func liveHeap() int {
@@ -92,24 +90,5 @@ func TestWindowOpensForAWholeAwaitedMessage(t *testing.T) {
 	r.must(r.WriteData(1, true, data[len(data)-1:]))
 	if got := r.outcome(1); got != "status 0" {
 		t.Error(got)
-	}
-}
-
-func TestRequestedPingAcksAreNotAbuse(t *testing.T) {
-	slow.Test(t)
-	r := native(t, func(c *h2.Config) {
-		c.KeepAlive.Interval, c.KeepAlive.Timeout = 20*time.Millisecond, 500*time.Millisecond
-	}).connect(t)
-	r.write(bytes.Repeat([]byte{0, 0, 0, 0xfe, 0, 0, 0, 0, 0}, 9998)) // unknown frames, just below the limit
-	for acks := 0; acks < 4; {
-		f, err := r.ReadFrame()
-		r.must(err)
-		switch f := f.(type) {
-		case *http2.GoAwayFrame:
-			t.Fatalf("after %d acknowledgements: %s", acks, f.DebugData())
-		case *http2.PingFrame:
-			r.must(r.WritePing(true, f.Data))
-			acks++
-		}
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/server/h2"
-	"sluice/tests/testkit/slow"
 )
 
 const (
@@ -197,24 +196,6 @@ func TestOneConnectionLeavesAQuarterOfTheBudget(t *testing.T) {
 	budget.limit.Store(0)
 	slow.echo(largeBytes, accepted)
 	other.echo(largeBytes+1, accepted)
-}
-
-func TestStalledUploadIsClosedAfterARefusal(t *testing.T) {
-	slow.Test(t)
-	budget := newBudget(time.Second) // long enough that no other upload stalls on a busy machine
-	s := native(t, budget.option)
-	stalled, idle, other := newUploader(t, s), newUploader(t, s), newUploader(t, s)
-	idle.echo(largeBytes, accepted)
-	id := stalled.announce()
-	other.echo(2*largeBytes, refused)
-	if got := stalled.outcome(id); got != "closed" {
-		t.Errorf("the stalled call ended with %s", got)
-	}
-	if got := <-budget.stalled; got.String() != stalled.conn.LocalAddr().String() {
-		t.Errorf("%v was reported, want %v", got, stalled.conn.LocalAddr())
-	}
-	other.echoOnceFreed()
-	idle.sync()
 }
 
 func TestUploadIsKeptWhileItsConnectionSendsOrNoRequestIsRefused(t *testing.T) {

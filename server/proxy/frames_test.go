@@ -1,14 +1,14 @@
+//go:build integration || long
+
 package proxy
 
 import (
 	"testing"
 
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/tinyframes"
 )
 
 func TestRequestsInTinyFramesHoldMemoryInProportion(t *testing.T) {
-	slow.Test(t)
 	_, address := startProxy(t, startMember(t), func(o *options) { o.streamsMax = 10_000 })
 	tinyframes.Check(t, address, tinyframes.ByFrame)
 }

@@ -15,7 +15,6 @@ import (
 	"sluice/server/logging"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
-	"sluice/tests/testkit/slow"
 )
 
 // Clients of a namespace see its keys without the prefix, and no others, whatever they call.
@@ -212,20 +211,6 @@ func TestPages(t *testing.T) {
 		if err != nil || !strings.Contains(string(body), want) {
 			t.Errorf("%s: %s, %v; want %s", path, body, err, want)
 		}
-	}
-}
-
-// A cluster that does not answer is unhealthy.
-func TestUnhealthy(t *testing.T) {
-	slow.Test(t)
-	_, address := startProxy(t, "127.0.0.1:1", nil)
-	r, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get("http://" + address + "/health")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Body.Close()
-	if body, _ := io.ReadAll(r.Body); r.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(body), `{"health":"false","reason":"GET ERROR:`) {
-		t.Errorf("status %d, %s", r.StatusCode, body)
 	}
 }
 

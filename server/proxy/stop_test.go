@@ -1,20 +1,16 @@
 package proxy
 
 import (
-	"sync"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
-	"sluice/tests/testkit/slow"
-	"sluice/tests/testkit/slowlink"
 	"sluice/tests/testkit/wait"
 )
 
@@ -46,16 +42,6 @@ func TestDisconnectEndsForwardedCallsThatAreOpenEnded(t *testing.T) {
 	if status.Code(observeErr) != codes.Unavailable || status.Code(healthErr) != codes.Unavailable {
 		t.Errorf("the streams ended with %v and %v", observeErr, healthErr)
 	}
-}
-
-func TestDisconnectDeliversResponsesOverASlowLink(t *testing.T) {
-	slow.Test(t)
-	p, address := startProxy(t, startMember(t), nil)
-	var stopping sync.WaitGroup
-	defer stopping.Wait()
-	slowlink.CheckStop(t, "tcp", address, insecure.NewCredentials(), func() {
-		stopping.Go(func() { p.disconnect(patient(t)) })
-	})
 }
 
 func TestDisconnectWaitsForARecentLockRequest(t *testing.T) {

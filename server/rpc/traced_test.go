@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package rpc
 
 import (
@@ -14,7 +16,6 @@ import (
 
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/transport"
-	"sluice/tests/testkit/slow"
 	"sluice/tracing"
 )
 
@@ -44,7 +45,6 @@ func (l *methodList) RegisterService(d *grpc.ServiceDesc, _ any) {
 }
 
 func TestEveryMethodIsTraced(t *testing.T) {
-	slow.Test(t)
 	for _, route := range []string{"native", "grpc-go", "gateway"} {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"reflect"
 	"strings"
@@ -19,7 +18,6 @@ import (
 
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
-	"sluice/tests/testkit/longtest"
 )
 
 // TestOrder: whoever sees an event, a result or an index finds its state in the view; replicate hears last.
@@ -539,40 +537,4 @@ func TestNoSpaceIsAskedFor(t *testing.T) {
 	if m.out.raised != 2 || v.KV.Revision() != 4 || len(v.Alarms) != 1 {
 		t.Errorf("asked %d times, revision %d, alarms %v", m.out.raised, v.KV.Revision(), v.Alarms)
 	}
-}
-
-// TestCompactionCommitsInPortions: while requests come, deletes among large values that stay are committed as the
-// compaction goes, not all at once with the next batch; and an orderly stop does not wait for the rest.
-func TestCompactionCommitsInPortions(t *testing.T) {
-	longtest.Only(t)
-	dir, paused := t.TempDir(), make(pausing)
-	m := start(t, dir, func(c *Config) {
-		c.Pacer = busyPacer(math.MaxInt64)
-		c.Clock, c.CompactionRecordsMax, c.CompactionPause = paused, 20, time.Hour
-	})
-	m.cfg.Backend.SetBatch(time.Hour, 1<<20)
-	for i := range 12 {
-		m.do(put("small", "v"), put(fmt.Sprint("large", i), strings.Repeat("v", 128<<10)))
-	}
-	if _, err := m.stage.Hash(t.Context()); err != nil { // it commits: only deletes from the file count towards a portion
-		t.Fatal(err)
-	}
-	m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: 25}})
-	<-paused
-	if index, _ := m.cfg.Backend.Durable(); index != m.index {
-		t.Errorf("entry %d is durable at the first pause, the compaction is %d", index, m.index)
-	}
-	m.stop()
-}
-
-// pausing is a clock on which no wait ends. It reports each pause of an hour, less the time spent in commits.
-type pausing chan struct{}
-
-func (pausing) Now() time.Time { return time.Now() }
-
-func (p pausing) After(d time.Duration) <-chan time.Time {
-	if d > time.Hour/2 {
-		p <- struct{}{}
-	}
-	return nil
 }

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package apply
 
 import (
@@ -9,13 +11,11 @@ import (
 
 	"sluice/stages/apply/backend"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/wait"
 )
 
 // A follower that catches up gets compactions faster than it commits. Each may be smaller than a portion.
 func TestBacklogOfCompactionsGrowsTheFileByLittle(t *testing.T) {
-	slow.Test(t)
 	for _, step := range []int64{1, 3, 9, 14} {
 		t.Run(fmt.Sprint(step, " revisions each"), func(t *testing.T) {
 			dir := t.TempDir()
@@ -37,22 +37,5 @@ func TestBacklogOfCompactionsGrowsTheFileByLittle(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// The free pages that one compaction leaves by growing the file must not enlarge the portions of the next.
-func TestSuccessiveCompactionsGrowTheFileNoMoreThanOne(t *testing.T) {
-	database := backend.Config{UnsafeNoFsync: true, BatchInterval: time.Hour}
-	m := startOn(t, t.TempDir(), database, func(c *Config) { c.WorkCapacity = 8 })
-	defer m.stop()
-	m.fill([]int{0, 100_000}, 32<<20)
-	before, _ := m.stage.Size()
-	for i := range int64(5) {
-		request := &pb.CompactionRequest{Revision: m.stage.Revision() * (i + 1) / 5, Physical: true}
-		_, results := m.do(&pb.InternalRaftRequest{Compaction: request})
-		<-results[0].Physical
-	}
-	if after, _ := m.stage.Size(); after-before > 5*portionBytes {
-		t.Errorf("the file grew from %d to %d KiB", before>>10, after>>10)
 	}
 }

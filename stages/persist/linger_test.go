@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package persist
 
 import (
@@ -7,7 +9,6 @@ import (
 
 	"sluice/stages/persist/wal/fault"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/slow"
 	"sluice/tests/testkit/wait"
 )
 
@@ -65,7 +66,6 @@ func (w writers) latency(t *testing.T) (mean time.Duration) {
 
 // On a slow disk clients that write again at once come to share one sync. Nobody else loses by it.
 func TestLinger(t *testing.T) {
-	slow.Test(t)
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		writers

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package propose
 
 import (
@@ -12,13 +14,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/stages/wire"
-	"sluice/tests/testkit/slow"
 )
 
 // Few cells, contexts that end at any moment, deadlines, results that come late, twice and for nobody:
 // everybody gets the result of its own id or none, and afterwards every cell is free and without a token.
 func TestCellsUnderStress(t *testing.T) {
-	slow.Test(t)
 	for _, cells := range []int{1, 2, 8, 64} {
 		f := &fakeRaft{}
 		var clock atomic.Int64
@@ -114,26 +114,4 @@ func TestCellsUnderStress(t *testing.T) {
 			}
 		}
 	}
-}
-
-// A read that joins a round allocates nothing; a round is a struct, its channel and its place in the lists.
-func TestBarrierAllocations(t *testing.T) {
-	f := &fakeRaft{}
-	s, stop := start(t, f, nil)
-	f.onRound = func(round uint64) {
-		f.rounds = f.rounds[:0]
-		s.ReadIndexed(round, 1)
-	}
-	s.Published(1)
-	s.Standing(leading)
-	ctx := t.Context()
-	got := testing.AllocsPerRun(1000, func() {
-		if err := s.Barrier(ctx, nil); err != nil {
-			t.Fatal(err)
-		}
-	})
-	if got > 4 {
-		t.Errorf("%.1f allocations for a round of one read", got)
-	}
-	stop()
 }

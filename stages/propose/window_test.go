@@ -13,7 +13,6 @@ import (
 
 	"sluice/stages/wire"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/slow"
 )
 
 // route commits one batch at a time at a fixed rate, and reports each result a delay later.
@@ -142,19 +141,6 @@ func TestFloodOnASlowDiskDoesNotWidenTheInFlightLimit(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestInFlightLimitShrinksDuringAFloodWhenCommitsBecomeFast(t *testing.T) {
-	slow.Test(t)
-	overRoute(t, 40*time.Millisecond, 25<<20, func(r *route) {
-		defer r.flood(40, 100<<10)()
-		time.Sleep(time.Second)
-		r.delay.Store(int64(time.Millisecond))
-		time.Sleep(30 * time.Second) // drainAfter samples of up to 160 ms each, and a margin
-		if took := r.medianOfSmallPuts(); took > 30*time.Millisecond {
-			t.Errorf("a small put takes %v", took)
-		}
-	})
 }
 
 func TestReportedInFlightLimitIsTheOneInEffect(t *testing.T) {

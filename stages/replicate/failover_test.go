@@ -13,7 +13,7 @@ import (
 	"sluice/tests/testkit/longtest"
 )
 
-var failoverSeeds = flag.Uint64("failover-seeds", longtest.Pick[uint64](3, 50), "number of seeds for each failover")
+var failoverSeeds = flag.Uint64("failover-seeds", longtest.PickForIntegration[uint64](3, 50), "number of seeds for each failover")
 
 // All times in this file are in milliseconds.
 const (

@@ -11,8 +11,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
-
-	"sluice/tests/testkit/slow"
 )
 
 // TestEncoders: random messages are encoded to the generated code's bytes, and come back the same.
@@ -24,20 +22,6 @@ func TestEncoders(t *testing.T) {
 		puts.checkEncoding(t, g.put())
 		deletes.checkEncoding(t, g.deleteRange())
 		txns.checkEncoding(t, g.txn(4))
-	}
-}
-
-// TestDecodersOnDamage: damaged messages are taken or refused as the generated code does.
-func TestDecodersOnDamage(t *testing.T) {
-	slow.Test(t)
-	for seed := range uint64(3000) {
-		g := newGen(seed)
-		keyValues.check(t, g.damage(g.keyValue().Append(nil)))
-		ranges.check(t, g.damage(g.rangeRequest().Append(nil)))
-		puts.check(t, g.damage(g.put().Append(nil)))
-		deletes.check(t, g.damage(g.deleteRange().Append(nil)))
-		txns.check(t, g.damage(g.txn(2).Append(nil)))
-		checkRequest(t, g.damage(g.request().Append(nil)))
 	}
 }
 

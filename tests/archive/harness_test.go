@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package archive
 
 import (
@@ -18,7 +20,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/s3"
 	"sluice/tests/testkit/wait"
@@ -42,7 +43,6 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	longtest.Only(t)
 	t.Parallel()
 	return &world{T: t, s3: need.S3(t), scratch: t.TempDir()}
 }

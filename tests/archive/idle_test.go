@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package archive
 
 import (
@@ -72,18 +74,4 @@ func TestArchiveOfTheFirstFormatGivesItsNewestStateForALaterTime(t *testing.T) {
 	revision := w.put("key")
 	w.awaitArchived(revision)
 	w.wantAt(time.Now(), revision)
-}
-
-func TestIdleTimeBeforeACrashIsRestorable(t *testing.T) {
-	w := newWorld(t)
-	w.start(1, "--archive-interval=30s") // only the first write is uploaded before the crash
-	d, revision := w.cluster.Members[0], w.put("first")
-	w.awaitArchived(revision)
-	idle := time.Now()
-	w.wantAt(idle, revision)
-	last := w.put("second")
-	d.Kill()
-	w.check(d.Start(w.Context()))
-	w.awaitArchived(last)
-	w.wantAt(idle, revision)
 }

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package archive
 
 import (
@@ -13,7 +15,6 @@ import (
 	"sluice/bench/process"
 	"sluice/runtime/offline/archive/format"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -25,7 +26,6 @@ type loginArchive struct {
 }
 
 func startLoginArchive(t *testing.T, program string) loginArchive {
-	longtest.Only(t)
 	a := loginArchive{world: &world{T: t}, dir: t.TempDir()}
 	a.cluster = testkit.StartCluster(t, testkit.Spec{
 		Programs: []string{program}, Dir: testkit.ShortDir(t), Flags: []string{"--archive-url=" + a.dir},

@@ -1,7 +1,8 @@
+//go:build long
+
 package browser
 
 import (
-	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -15,11 +16,6 @@ import (
 	"sluice/tests/testkit/need"
 	"sluice/tracing/metrics"
 )
-
-func awaitText(t *testing.T, b *tab, selector, pattern string) {
-	t.Helper()
-	mustAwait(t, b, fmt.Sprintf(`new RegExp(%q).test(document.querySelector(%q)?.innerText)`, pattern, selector))
-}
 
 func TestPageExplainsAFullDatabase(t *testing.T) {
 	if _, err := browser(); err != nil {

@@ -1,8 +1,9 @@
+//go:build long
+
 package browser
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"time"
 
@@ -20,12 +21,6 @@ func firstScreen(t *testing.T, b *tab, name string) {
 			return box.width > 300 && box.top < innerHeight;
 		})`)
 	}
-}
-
-func awaitLongest(t *testing.T, b *tab, box, pattern string) {
-	t.Helper()
-	awaitText(t, b, "#steps [data-longest=true]", pattern)
-	mustAwait(t, b, fmt.Sprintf(`document.querySelector("#map [data-longest=true]")?.dataset.stage === %q`, box))
 }
 
 func TestFlowShowsWhereTheTimeGoes(t *testing.T) {

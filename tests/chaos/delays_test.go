@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package chaos
 
 import (
@@ -10,7 +12,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -81,7 +82,6 @@ func (d *disturber) deposeUnnoticed(leader *process.Daemon, followers []*process
 
 // Followers commit before their leader only while every member runs this version, so the rollbacks turn that on and off.
 func TestDistantClusterIsLinearizableThroughRollbacks(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	s, sluice := seed(t), testkit.Sluice(t)
 	c := cluster(t, true, []string{sluice, sluice, sluice}, snapshots...)
@@ -116,7 +116,6 @@ func TestDistantClusterIsLinearizableThroughRollbacks(t *testing.T) {
 // There is only one member of etcd 3.6, because that build repeats its own read-index requests under one context. Two
 // of them could cause a stale read without Sluice's help.
 func TestMixedClusterIsLinearizableUnderPausesAndDelays(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, members := range []string{"etcd3.6,sluice,sluice", "etcd,sluice,sluice", "etcd,etcd,sluice"} {
 		t.Run(members, func(t *testing.T) {

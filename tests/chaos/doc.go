@@ -6,12 +6,12 @@
 // tests/simulation combines such faults more widely, but has no etcd, older release, signal or kernel socket. .ci/run
 // therefore runs few rounds here, and .ci/run full the rest.
 //
-// They run only with SLUICE_LONG_TESTS=1. Flags extend them, for instance
+// They run only with the build tag integration or long. Flags extend them, for instance
 //
-//	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h
-//	go test ./tests/chaos -run TestFaults -programs etcd,etcd,etcd
-//	go test ./tests/chaos -run 'PausesAndDelays|ThroughRollbacks' -rounds 30 -seed 0 -timeout 1h
-//	go test ./tests/chaos -run LeasesEndOnTime -lease-rounds 200 -seed 0 -timeout 1h
-//	go test ./tests/chaos -run LockHasOneHolder -v -acquisitions 100000 -seed 0 -timeout 1h
-//	go test ./tests/chaos -run RevokedMeansRevoked -v -revocation-rounds 80 -seed 0 -timeout 1h
+//	go test -tags long ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h
+//	go test -tags long ./tests/chaos -run TestFaults -programs etcd,etcd,etcd
+//	go test -tags long ./tests/chaos -run 'PausesAndDelays|ThroughRollbacks' -rounds 30 -seed 0 -timeout 1h
+//	go test -tags long ./tests/chaos -run LeasesEndOnTime -lease-rounds 200 -seed 0 -timeout 1h
+//	go test -tags long ./tests/chaos -run LockHasOneHolder -v -acquisitions 100000 -seed 0 -timeout 1h
+//	go test -tags long ./tests/chaos -run RevokedMeansRevoked -v -revocation-rounds 80 -seed 0 -timeout 1h
 package chaos

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package chaos
 
 import (
@@ -8,7 +10,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
@@ -21,7 +22,6 @@ var ways = []way{{"etcd", "sluice"}, {"sluice", "etcd"}}
 // and a learner of the other kind takes its place and is promoted. Nothing is lost, no watch event missing or
 // repeated, all members of both kinds have equal hashes after each step, either kind leads.
 func TestMoveByReplacement(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, w := range ways {
 		t.Run(fmt.Sprintf("%s to %s", w.from, w.to), func(t *testing.T) {
@@ -46,7 +46,6 @@ func TestMoveByReplacement(t *testing.T) {
 
 // The same, by stopping each member and starting the other kind on its data directory.
 func TestMoveOnTheSameData(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, w := range ways {
 		t.Run(fmt.Sprintf("%s to %s", w.from, w.to), func(t *testing.T) {

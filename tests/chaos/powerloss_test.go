@@ -1,9 +1,10 @@
+//go:build integration || long
+
 package chaos
 
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -16,7 +17,6 @@ import (
 	"sluice/runtime/offline/dbcheck"
 	"sluice/stages/persist/wal"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/traffic"
 	"sluice/tests/testkit/wait"
 )
@@ -42,23 +42,6 @@ type powerLoss struct {
 func TestPowerLossInAStallLosesNothing(t *testing.T) {
 	t.Parallel()
 	runPowerLosses(t, []string{"sluice", "sluice", "sluice"}, []powerLoss{{everyone, wholeDisk, "etcd"}})
-}
-
-func TestEveryKindOfPowerLossInAStallLosesNothing(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	for _, members := range [][]string{{"sluice", "sluice", "sluice"}, {"sluice", "etcd3.6", "etcd"}} {
-		for _, successor := range []string{"sluice", "etcd"} {
-			t.Run(fmt.Sprintf("beside %s, restart as %s", members[1], successor), func(t *testing.T) {
-				t.Parallel()
-				var rounds []powerLoss
-				for _, v := range []victims{theLeader, aFollower, everyone} {
-					rounds = append(rounds, powerLoss{v, walOnly, successor}, powerLoss{v, wholeDisk, successor})
-				}
-				runPowerLosses(t, members, rounds)
-			})
-		}
-	}
 }
 
 // stallingCluster is a cluster under traffic whose disks can stall and lose power.

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package chaos
 
 import (
@@ -23,10 +25,12 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
-var revocationRounds = flag.Int("revocation-rounds", 3, "faults in TestRevokedMeansRevoked; eight include each kind")
+var revocationRounds = flag.Int("revocation-rounds", longtest.Pick(0, 3),
+	"faults in TestRevokedMeansRevoked; eight include each kind")
 
 const (
 	guardedPrefix, guardedEnd = "/app/", "/app0"

@@ -1,3 +1,5 @@
+//go:build long
+
 package clients
 
 import (
@@ -10,14 +12,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/pki"
 	"sluice/tests/testkit/wait"
 )
 
 // The manual recommends a check of /readyz. Published configurations for etcd also check /version.
 func TestBalancerAvoidsAMemberThatCannotServe(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	s := &suite{ca: pki.NewCA(t, "peers")}
 	s.startCluster(t)
@@ -44,7 +44,6 @@ func TestBalancerAvoidsAMemberThatCannotServe(t *testing.T) {
 
 // The balancer's idle timeout is above --grpc-keepalive-interval, but below the default --grpc-keepalive-timeout.
 func TestPingsKeepAQuietWatchOpenThroughABalancer(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const idleTimeout = 10 * time.Second
 	cluster := state{flags: []string{"--grpc-keepalive-interval=1s"}}.start(t)

@@ -2,7 +2,7 @@
 // form, and need Debian with the programs that .ci/tools installs:
 //
 //	bash .ci/tools
-//	SLUICE_LONG_TESTS=1 go test ./tests/clients
+//	go test -tags long ./tests/clients
 //
 // GRPC_TRACE and GRPC_VERBOSITY reach the clients, and a failed test prints the end of their logs.
 //
@@ -32,7 +32,7 @@
 //
 // Set SLUICE_PROGRAM to etcd's path, and skip the states that it lacks:
 //
-//	go test ./tests/clients -skip 'EveryState/(restored|reverted|memory-limit)'
+//	go test -tags long ./tests/clients -skip 'EveryState/(restored|reverted|memory-limit)'
 //
 // etcd 3.7.4 fails these tests:
 //

@@ -1,3 +1,5 @@
+//go:build long
+
 package clients
 
 import (
@@ -8,7 +10,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
@@ -24,7 +25,6 @@ func putOnEveryEndpoint(ctx context.Context, c *clientv3.Client) error {
 }
 
 func TestRemovedMemberSendsGoClientToTheOthers(t *testing.T) {
-	longtest.Only(t)
 	cluster := testkit.StartCluster(t, testkit.Spec{Size: 3, Flags: []string{calmElections}})
 	members := leaderFirst(t, cluster)
 	all := connect(t, access{endpoints: addresses(members...)})

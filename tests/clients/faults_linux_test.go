@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package clients
 
 import (
@@ -8,7 +10,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/pki"
 )
 
@@ -22,7 +23,6 @@ type suite struct {
 }
 
 func TestThirdPartyClientsWorkThroughFaults(t *testing.T) {
-	longtest.Only(t)
 	s := &suite{ca: pki.NewCA(t, "peers")}
 	s.startCluster(t)
 	s.patroni = startPatroni(t, s.access)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package clients
 
 import (
@@ -9,7 +11,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
@@ -51,7 +52,6 @@ func awaitEvent(watch clientv3.WatchChan, outcomes chan<- outcome) {
 // The proxy merges equal watches, so all of them share the stream on which it forwards a progress request. Periodic
 // notifications come only after ten minutes.
 func TestProgressRequestsReachNoOtherWatcherBehindTheProxy(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const bystanders, requests, putsPerRequest = 20, 50, 5
 	member := testkit.StartMember(t)
@@ -89,7 +89,6 @@ func TestProgressRequestsReachNoOtherWatcherBehindTheProxy(t *testing.T) {
 
 // etcd's client logs in before it reopens a stream, and ends the watch if a member fails that login.
 func TestLeadersDeathEndsNoWatchOfAClientWithAPassword(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	t.Run("peers notice at once", func(t *testing.T) {
 		members := leaderFirst(t, state{enter: enableAuth}.start(t))

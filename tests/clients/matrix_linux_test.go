@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package clients
 
 import (
@@ -97,12 +99,19 @@ func TestPlanCoversEverySupportedPair(t *testing.T) {
 
 // The subtests are named STATE/CLIENT/PATH. The clients of one state use the same cluster, one after another.
 func TestClientsWorkInEveryState(t *testing.T) {
-	longtest.Only(t)
 	for i, s := range states {
+		runs := slices.DeleteFunc(plan(i), func(r run) bool {
+			return !longtest.Includes(s.name+"/"+r.client.name+"/"+r.path.name,
+				"fresh/lua/direct", "fresh/etcd3gw/haproxy-tcp", "restored/lua/haproxy-tcp", "restored/etcd3gw/direct",
+				"regranted/patroni/haproxy-http", "regranted/c-core/grpc-proxy")
+		})
+		if len(runs) == 0 {
+			continue
+		}
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			cluster := s.start(t, clients...)
-			for _, r := range plan(i) {
+			for _, r := range runs {
 				t.Run(r.client.name+"/"+r.path.name, func(t *testing.T) { r.test(t, s, cluster) })
 			}
 			if t.Failed() {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package clients
 
 import (
@@ -38,13 +40,18 @@ func startNginx(t *testing.T, host string, members []*process.Daemon) string {
 
 // The subtests are named HOST/CLIENT. proxy_host, nginx's default, names the upstream, and host lacks the port.
 func TestJSONClientsWorkBehindNginx(t *testing.T) {
-	longtest.Only(t)
 	inJSON := slices.DeleteFunc(slices.Clone(clients), func(c client) bool { return c.supports(grpcProxy) })
 	for _, host := range []string{"proxy_host", "host"} {
+		if !longtest.Includes(host, "proxy_host") {
+			continue
+		}
 		t.Run(host, func(t *testing.T) {
 			t.Parallel()
 			members := states[0].start(t, inJSON...).Members
 			for _, c := range inJSON {
+				if !longtest.Includes(c.name, "websocket") {
+					continue
+				}
 				t.Run(c.name, func(t *testing.T) { workBehindNginx(t, c, host, members) })
 			}
 		})

@@ -1,15 +1,15 @@
+//go:build long
+
 package clients
 
 import (
 	"testing"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // Every member is stopped with SIGTERM and started again. The workers' checks show that their watches miss no event.
 func TestClientsResumeAfterARollingRestart(t *testing.T) {
-	longtest.Only(t)
 	for _, p := range paths {
 		t.Run(p.name, func(t *testing.T) { restartUnderClients(t, p, 3) })
 	}

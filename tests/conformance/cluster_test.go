@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -10,7 +12,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -18,7 +19,6 @@ import (
 // that membership is: a learner that joins, is refused while it lags and promoted through any member; a member
 // that is removed, ends by itself and does not start again; a lost data directory that is refused.
 func TestMembershipOfMixedClusters(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	own := testkit.Sluice(t)
 	etcd := need.Oracle(t).Etcd
@@ -112,19 +112,6 @@ func removeAndRestart(ctx context.Context, t *testing.T, c *process.Cluster, d *
 	}
 }
 
-// sameHashes writes through every member and compares what all of them hold.
-func sameHashes(ctx context.Context, t *testing.T, c *process.Cluster) {
-	t.Helper()
-	for _, d := range c.Members {
-		cli := connect(t, d)
-		if _, err := cli.Put(ctx, "through", d.Name); err != nil {
-			t.Fatalf("put through %s: %v", d.Name, err)
-		}
-		_ = cli.Close()
-	}
-	testkit.SameHashes(ctx, t, c.Members...)
-}
-
 // refuseLostDirectory starts d with an empty data directory as if it founded the cluster.
 func refuseLostDirectory(ctx context.Context, t *testing.T, c *process.Cluster, d *process.Daemon) {
 	t.Helper()
@@ -151,7 +138,6 @@ func refuseLostDirectory(ctx context.Context, t *testing.T, c *process.Cluster, 
 
 // A burst of renewals, unknown leases among them, is answered in order through every member, whichever kind leads.
 func TestRenewalsOfMixedClusters(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const leases, burst = 40, 1200
 	own := testkit.Sluice(t)

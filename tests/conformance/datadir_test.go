@@ -1,11 +1,11 @@
+//go:build long
+
 package conformance
 
 import (
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -14,55 +14,12 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/programs"
 	"sluice/tests/testkit/need"
 )
-
-// state is what a data directory holds, as clients see it.
-type state struct {
-	revision, compact int64
-	hash              uint32
-	keys              string // every key with value and revisions
-	leases            string
-}
-
-func read(t *testing.T, d *process.Daemon) state {
-	t.Helper()
-	ctx := within(t, time.Minute)
-	c := connect(t, d)
-	h, err := c.HashKV(ctx, c.Endpoints()[0], 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := c.Get(ctx, "\x00", clientv3.WithFromKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := state{revision: r.Header.Revision, compact: h.CompactRevision, hash: h.Hash}
-	var b strings.Builder
-	for _, kv := range r.Kvs {
-		fmt.Fprintf(&b, "%q %d %d %d %d %d\n", kv.Key, len(kv.Value), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease)
-	}
-	s.keys = b.String()
-	ls, err := c.Leases(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := 0
-	for _, l := range ls.Leases {
-		ttl, err := c.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys())
-		if err != nil {
-			t.Fatal(err)
-		}
-		n += len(ttl.Keys)
-	}
-	s.leases = fmt.Sprintf("%d leases with %d keys", len(ls.Leases), n)
-	return s
-}
 
 // fill writes history, leases, deletions, compactions and enough bytes for several log segments.
 func fill(t *testing.T, d *process.Daemon, seed uint64) {
@@ -113,7 +70,6 @@ func fill(t *testing.T, d *process.Daemon, seed uint64) {
 // A directory written by either kind opens in the other with the same content and hash, after an orderly
 // stop and after kill -9, and back again.
 func TestDataDirectoryMovesBothWays(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	reference := need.Oracle(t)
 	program := testkit.Sluice(t)
@@ -159,7 +115,6 @@ func run(ctx context.Context, t *testing.T, program string, args ...string) stri
 // etcdutl works on Sluice's files: snapshot status and restore, hashkv, defrag; and Sluice starts from what
 // etcdutl restored, plain and with bumped revisions.
 func TestEtcdutl(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	tool := need.Oracle(t)
 	d := sluice(t)
@@ -220,38 +175,4 @@ func restored(t *testing.T, tool programs.Tools, snapshot string, flags ...strin
 	run(within(t, time.Minute), t, tool.Etcdutl, args...)
 	start(t, d)
 	return d
-}
-
-// copyTree copies a data directory as it stands, for faults to be planted in the copy.
-func copyTree(t *testing.T, from, to string) {
-	t.Helper()
-	err := filepath.WalkDir(from, func(path string, e os.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, _ := filepath.Rel(from, path)
-		target := filepath.Join(to, rel)
-		if e.IsDir() {
-			return os.MkdirAll(target, 0o700)
-		}
-		if e.Type()&os.ModeSymlink != 0 {
-			return nil // admin.sock, which a process that was killed leaves, is no data
-		}
-		in, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		defer in.Close()
-		out, err := os.OpenFile(target, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-		if err != nil {
-			return err
-		}
-		if _, err := io.Copy(out, in); err != nil {
-			return err
-		}
-		return out.Close()
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -12,14 +14,12 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // TestDiscovery founds clusters of both kinds of members through a discovery service of either kind: one of etcd,
 // and one of Sluice that checks users. Whoever comes too late is told so, and a founder starts again without it.
 func TestDiscovery(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	own := testkit.Sluice(t)
 	etcd := need.Oracle(t).Etcd

@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -9,13 +11,11 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/longtest"
 )
 
 // Without a reserve, a volume that fills ends the process with exit code 1 and one line that names the
 // file, and with room again it starts with everything that was acknowledged.
 func TestFullVolume(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		mib   int
@@ -57,8 +57,6 @@ func TestFullVolume(t *testing.T) {
 		})
 	}
 }
-
-var fillValue = strings.Repeat("v", 1<<20)
 
 // fillVolume puts until a put fails or takes longer than limit, and returns the keys that were acknowledged.
 func (s *server) fillVolume(t *testing.T, limit time.Duration) (sure []string) {

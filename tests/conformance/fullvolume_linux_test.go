@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -17,7 +19,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // leaveFree fills the volume at dir with the file "other" until that many bytes are free.
@@ -82,7 +83,6 @@ func putAndGet(ctx context.Context, t *testing.T, client *clientv3.Client, value
 }
 
 func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ctx := within(t, 3*time.Minute)
 	c, dirs, all := onVolumes(ctx, t, 300)
@@ -165,7 +165,6 @@ func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
 }
 
 func TestClusterWhoseVolumesAllFillServesReadsAndDeletes(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ctx := within(t, 3*time.Minute)
 	c, _, _ := onVolumes(ctx, t, 96)
@@ -188,7 +187,6 @@ func TestClusterWhoseVolumesAllFillServesReadsAndDeletes(t *testing.T) {
 }
 
 func TestVolumeAlarmEndsAfterARestartWithoutAFullMember(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ctx := within(t, 3*time.Minute)
 	c, dirs, all := onVolumes(ctx, t, 300)

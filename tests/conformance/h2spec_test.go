@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -9,7 +11,6 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -55,7 +56,6 @@ func deviations() map[string]string {
 // TestHTTP2Specification lets h2spec judge the transport, in the clear and within TLS. It waits for two seconds where an
 // answer is missing: Sluice gives a client one to take its last words before it closes the connection.
 func TestHTTP2Specification(t *testing.T) {
-	longtest.Only(t)
 	program := need.H2spec(t)
 	for _, c := range []struct {
 		name   string

@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -11,12 +13,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // The volumes are so tight that old log segments are purged at once and a snapshot does not fit, but raise no alarm.
 func TestLaggingFollowerCatchesUpFromANewLeaderOnTightVolumes(t *testing.T) {
-	longtest.Only(t)
 	c := describe(t, slices.Repeat([]string{testkit.Sluice(t)}, 3), false)
 	for _, d := range c.Members {
 		d.Dir = filepath.Join(volume(t, 96), "data")

@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -14,14 +16,12 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // TestReadOnlyReplica adds a learner that serves reads to three members, and reads, watches and logs in through it
 // alone, while members of either kind lead and the leader dies. What it may not do is refused as by etcd's learners.
 func TestReadOnlyReplica(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	own := testkit.Sluice(t)
 	etcd := need.Oracle(t).Etcd

@@ -1,3 +1,5 @@
+//go:build long
+
 package conformance
 
 import (
@@ -15,7 +17,6 @@ import (
 	"sluice/bench/process"
 	"sluice/runtime/settings"
 	"sluice/server/cli/tune"
-	"sluice/tests/testkit/longtest"
 )
 
 // tuned changes settings of a member through the verb, and returns the settings named.
@@ -32,36 +33,9 @@ func tuned(ctx context.Context, t *testing.T, d *process.Daemon, args ...string)
 	return list
 }
 
-// progress counts the requests of a load.
-type progress struct {
-	done atomic.Int64
-	mu   sync.Mutex // guards lost
-	lost []string
-}
-
-func (p *progress) failed(what string, err error) {
-	p.mu.Lock()
-	p.lost = append(p.lost, what+": "+err.Error())
-	p.mu.Unlock()
-}
-
-// await returns when n more requests are done.
-func (p *progress) await(ctx context.Context, t *testing.T, n int64, what string) {
-	t.Helper()
-	want := p.done.Load() + n
-	for p.done.Load() < want {
-		select {
-		case <-time.After(time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%s: %d of %d requests done", what, p.done.Load(), want)
-		}
-	}
-}
-
 // TestTuningUnderLoad halves and doubles every mailbox, and sets all batches to 1 and back, on the leader and
 // a follower of a cluster while puts, reads and lease renewals run through it: no request fails, and a watch misses none of the puts.
 func TestTuningUnderLoad(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := form(t, 3, false)
 	ctx := within(t, 3*time.Minute)

@@ -1,16 +1,16 @@
+//go:build long
+
 package conformance
 
 import (
 	"net/http"
 	"testing"
 
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
 // A load balancer that checks /version must not take back a member that has restarted behind a firewall.
 func TestVersionFailsUntilARestartedMemberReachesItsPeers(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	g := form(t, 3, true)
 	cutOff := &party{Daemon: g.other(g.leader())}

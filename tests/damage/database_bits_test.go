@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -22,7 +24,6 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -220,7 +221,6 @@ func logClasses(t *testing.T, counts map[string]int) {
 }
 
 func TestDatabaseBitSweep(t *testing.T) {
-	longtest.Only(t)
 	t.Run("sluice", func(t *testing.T) { sweepBits(t, testkit.Sluice(t), true) })
 	t.Run("etcd", func(t *testing.T) { sweepBits(t, need.Oracle(t).Etcd, false) })
 }

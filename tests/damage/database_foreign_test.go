@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -10,13 +12,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // The checks for damage must accept whatever other writers leave, including a compaction that a crash interrupted.
 func TestHealthyDatabasesOfOtherWritersLoad(t *testing.T) {
-	longtest.Only(t)
 	t.Run("etcd", func(t *testing.T) { loadAfterCrashes(t, need.Oracle(t).Etcd) })
 	need.ForEachRelease(t, loadAfterCrashes)
 }

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -12,13 +14,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
 
 func TestOtherProgramsContinueFromAStoredFreelist(t *testing.T) {
-	longtest.Only(t)
 	t.Run("Sluice", func(t *testing.T) { continueFromFreelist(t, testkit.Sluice(t), "") })
 	t.Run("etcd", func(t *testing.T) { continueFromFreelist(t, need.Oracle(t).Etcd, "") })
 	t.Run("etcd 3.6", func(t *testing.T) { continueFromFreelist(t, need.Older(t, "3.6").Etcd, "3.6") })

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -20,7 +22,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // The record that the tests in this file damage. It is the last one, so a commit rewrites its page.
@@ -140,7 +141,6 @@ func targetReaders(ctx context.Context, c *clientv3.Client) map[string]func() er
 }
 
 func TestDatabaseDamageUnderRunningMember(t *testing.T) {
-	longtest.Only(t)
 	reads := []string{"get", "list", "read txn", "hashkv", "stream", "snapshot"}
 	indirect := []string{"write txn", "delete", "compact", "watch"} // the client only sees the member stop
 	opaque := []string{"hash", "defragment", "commit"}              // these do not decode records

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -7,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"sluice/tests/testkit/longtest"
 )
 
 // namesDatabase reports whether a fatal line names a database file and the next step.
@@ -54,7 +54,6 @@ func startCases(file string, size int, records []int) (cases []mutation) {
 }
 
 func TestDatabaseStartSweep(t *testing.T) {
-	longtest.Only(t)
 	for _, how := range []shutdown{stopped, killed} {
 		t.Run(string(how), func(t *testing.T) { sweepStarts(t, newFixture(t, how), databaseFile) })
 	}

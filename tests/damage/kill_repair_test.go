@@ -1,4 +1,4 @@
-//go:build linux && (amd64 || arm64)
+//go:build long && linux && (amd64 || arm64)
 
 package damage
 
@@ -11,14 +11,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"sluice/tests/testkit/longtest"
 )
 
 // TestKillAtEveryStepOfARepair kills a member before each file-changing system call of a repair, and restarts it. One
 // cluster serves all steps, so each repair also begins with the log that the previous kill has left.
 func TestKillAtEveryStepOfARepair(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	r := newKillRun(t, 3, 0)
 	for _, d := range r.cluster.Members {

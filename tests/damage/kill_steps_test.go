@@ -1,4 +1,4 @@
-//go:build linux && (amd64 || arm64)
+//go:build long && linux && (amd64 || arm64)
 
 package damage
 
@@ -20,7 +20,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // killRun is one cluster in which one member, the victim, is killed at one step of an operation.
@@ -39,7 +38,6 @@ type killRun struct {
 
 // TestKillAtEveryStep kills a member before each file-changing system call of an operation and restarts it.
 func TestKillAtEveryStep(t *testing.T) {
-	longtest.Only(t)
 	for _, scenario := range []struct {
 		name    string
 		members int

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -11,7 +13,6 @@ import (
 	"testing"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -62,7 +63,6 @@ func wantLogRefusal(t *testing.T, name string, got outcome, words ...string) {
 }
 
 func TestLogSweep(t *testing.T) {
-	longtest.Only(t)
 	sweepLog(t, 20, logMutations)
 }
 
@@ -87,7 +87,6 @@ func sweepLog(t *testing.T, sampleSize int, mutations func(*testing.T, *fixture)
 
 // Zeroing the log from a record to its end leaves no mark behind. Only the last write may go unnoticed.
 func TestLogTailSweep(t *testing.T) {
-	longtest.Only(t)
 	sweepLog(t, 6, func(t *testing.T, f *fixture) (cases []mutation) {
 		file := slices.Max(f.files(t, logSegments))
 		frames := logFrames(f.read(t, file))
@@ -100,7 +99,6 @@ func TestLogTailSweep(t *testing.T) {
 
 // Start-up uses only the names of snapshot files, and the watermark is optional.
 func TestSnapshotFileSweep(t *testing.T) {
-	longtest.Only(t)
 	for _, how := range []shutdown{killed, stopped} {
 		f := newFixture(t, how)
 		var cases []mutation
@@ -138,7 +136,6 @@ func holeAt(key string) mutation {
 }
 
 func TestHoleInTheLogIsRefusedAtEveryStart(t *testing.T) {
-	longtest.Only(t)
 	forEachLogWriter(t, func(t *testing.T, program string) {
 		d, f := startMember(t, program)
 		f.putKeys(t, d, 3000)
@@ -154,7 +151,6 @@ func TestHoleInTheLogIsRefusedAtEveryStart(t *testing.T) {
 }
 
 func TestMemberWithAHoleDoesNotOutvoteTheCompleteLog(t *testing.T) {
-	longtest.Only(t)
 	c, f := startThreeMembers(t)
 	complete, lagging, damaged := c.Members[0], c.Members[1], c.Members[2]
 	f.putKeys(t, complete, 3000)
@@ -173,7 +169,6 @@ func TestMemberWithAHoleDoesNotOutvoteTheCompleteLog(t *testing.T) {
 }
 
 func TestPowerLossDuringALargeWriteNeedsNoOperator(t *testing.T) {
-	longtest.Only(t)
 	forEachLogWriter(t, func(t *testing.T, program string) {
 		d, f := startMember(t, program, "--backend-batch-interval=1h")
 		f.putKeys(t, d, 50)
@@ -206,7 +201,6 @@ func TestPowerLossDuringALargeWriteNeedsNoOperator(t *testing.T) {
 
 // The watermark that this version leaves behind stays valid while another program appends to the log.
 func TestLogWithMarksSurvivesARollback(t *testing.T) {
-	longtest.Only(t)
 	forEachLogWriter(t, func(t *testing.T, program string) {
 		f := newFixture(t, killed)
 		d := testkit.MemberIn(t, filepath.Dir(f.dir), program)

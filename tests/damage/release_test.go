@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -6,13 +8,11 @@ import (
 	"testing"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // upgradeAndRollBack runs test with the program that writes a directory and the one that opens it next.
 func upgradeAndRollBack(t *testing.T, test func(t *testing.T, writer, reader string)) {
-	longtest.Only(t)
 	current := testkit.Sluice(t)
 	for _, release := range need.Releases(t)[1:] { // the first has no checksum
 		t.Run("upgrade", func(t *testing.T) { test(t, release, current) })
@@ -35,7 +35,6 @@ func TestDatabaseChecksumHoldsAcrossReleases(t *testing.T) {
 
 // Both cases look like an interrupted write, unless the evidence of later syncs is understood.
 func TestSyncEvidenceOfEveryReleaseIsUsed(t *testing.T) {
-	longtest.Only(t)
 	for _, release := range need.Releases(t)[1:] { // the first leaves no evidence
 		checkSyncEvidence(t, release)
 	}

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package damage
 
 import (
@@ -8,11 +10,9 @@ import (
 	"time"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 func TestMemberStopsWhenItLosesItsFiles(t *testing.T) {
-	longtest.Only(t)
 	move := func(path string) error { return os.Rename(path, path+".moved") }
 	replace := func(path string) error {
 		content, err := os.ReadFile(path)

@@ -1,7 +1,7 @@
 // Package guest runs the release's files in an emulated Debian machine that has systemd and Docker, and no access to
 // the network. It also cuts that machine's power, and runs the arm64 program under qemu-user.
 //
-//	go test ./tests/guest -guest -v -timeout 1h
+//	go test -tags long ./tests/guest -guest -v -timeout 1h
 //
 // The tests need root on Debian for amd64, the git history, and the rclone that .ci/run installs. They install QEMU and
 // mmdebstrap with apt, and keep the guest's image and the previous release in the user's cache directory, under
@@ -23,7 +23,7 @@
 //
 // Further tests run the manual's commands under kubelet 1.34 and containerd. They also need micromamba.
 //
-//	go test ./tests/guest -kubelet -v -timeout 2h
+//	go test -tags long ./tests/guest -kubelet -v -timeout 2h
 //
 // Each has one node. The images come from image.sh, with a stand-in for Docker and without a registry.
 //

@@ -1,3 +1,5 @@
+//go:build long
+
 package kubeadm
 
 import (
@@ -16,7 +18,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 var (
@@ -108,7 +109,6 @@ type incident struct {
 // After any revert, every resource can be listed, a restarted API server becomes ready, and the output has named the
 // data that stayed behind.
 func TestRevertsLeaveTheAPIServerWorkingAndNameWhatStaysBehind(t *testing.T) {
-	longtest.Only(t)
 	c := incident{blocks: readPage(t, "undo.md"), controlPlane: startWithControllers(t, encryptionWith("1"),
 		"--controllers=namespace,persistentvolume-binder,pvc-protection,pv-protection",
 		"--pvclaimbinder-sync-period=1s")}

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package kubeadm
 
 import (
@@ -14,7 +16,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -144,7 +145,6 @@ func changePod(n *node, p programs, procedure string, shell func(*node, string))
 }
 
 func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
-	longtest.Only(t)
 	p, blocks, unused := needPrograms(t), readPage(t, "kubeadm.md"), readPage(t, "kubeadm.md")
 	block := func(heading string) string {
 		if blocks[heading] == "" {

@@ -1,3 +1,5 @@
+//go:build long
+
 package kubeadm
 
 import (
@@ -8,13 +10,11 @@ import (
 	"time"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // The API server's own compaction is too rare for this quota, and finds its revision compacted already.
 func TestAPIServerWritesSeveralTimesTheQuotaInQuotaMode(t *testing.T) {
-	longtest.Only(t)
 	const quota, objectBytes = 16 << 20, 80 << 10
 	_, apiServer := need.Kubeadm(t)
 	member := testkit.StartMember(t, "--auto-compaction-mode=quota", fmt.Sprint("--quota-backend-bytes=", quota))

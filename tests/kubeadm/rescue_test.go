@@ -1,3 +1,5 @@
+//go:build long
+
 package kubeadm
 
 import (
@@ -19,7 +21,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -192,7 +193,6 @@ func (c controlPlane) deleteShop(store *clientv3.Client) {
 }
 
 func TestPageBringsBackANamespaceWhileTheControllersRun(t *testing.T) {
-	longtest.Only(t)
 	blocks, c := readPage(t, "undo.md"), startWithControllers(t, encryptSecrets)
 	store := testkit.Connect(t, c.member)
 	c.createShop()

@@ -1,3 +1,5 @@
+//go:build long
+
 package kubeadm
 
 import (
@@ -5,13 +7,11 @@ import (
 	"testing"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // The API server's own watch is on one of the members, so at least one step of the restart drains it.
 func TestAPIServerWatchKeepsUpThroughARollingRestart(t *testing.T) {
-	longtest.Only(t)
 	// The lag is counted in writes, which a slow machine delays too. A member drains for as long as 140 of them take.
 	const lagAllowed = 50
 	_, apiServer := need.Kubeadm(t)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package memory
 
 import (
@@ -89,11 +91,8 @@ func TestBurstWaitsAndIsNotRefused(t *testing.T) {
 		"medium":             {limitMiB: 256, puts: 200, valueBytes: 200_000},
 		"small on slow disk": {limitMiB: 128, puts: 3000, valueBytes: 256, syncDelay: 300 * time.Millisecond},
 	} {
-		for _, size := range []int{1, 3} {
+		for _, size := range longtest.Pick([]int{1}, []int{1, 3}) {
 			t.Run(fmt.Sprint(name, "/", size), func(t *testing.T) {
-				if size > 1 {
-					longtest.Only(t)
-				}
 				d := startCluster(t, need.Sluice(t), size, b.syncDelay,
 					fmt.Sprintf("--memory-limit=%dMiB", b.limitMiB), "--election-timeout=3000")[size-1]
 				c := connect(t, d)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package memory
 
 import (
@@ -13,7 +15,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding/gzip"
 
@@ -21,7 +22,6 @@ import (
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -130,33 +130,6 @@ func TestFloodOfWritesIsRefusedWithinTheLimit(t *testing.T) {
 	}
 }
 
-func TestFloodOnEveryMemberStaysWithinTheLimit(t *testing.T) {
-	longtest.Only(t)
-	ctx, program := deadline(t), need.Sluice(t)
-	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, smallestLimit)
-	check(t, err)
-	defer cluster.Kill()
-	check(t, cluster.Start(ctx))
-	f := flood{writers: 24, puts: 24, connections: 1, valueBytes: 1_000_000, retryAfter: 200 * time.Millisecond}
-	var floods errgroup.Group
-	for _, m := range cluster.Members {
-		check(t, whenReady(ctx, m, shape{puts: 1, keys: 1, clients: 1, keyBytes: 24, valueBytes: 100}.write))
-	}
-	for _, m := range cluster.Members {
-		clients := f.connect(t, m)
-		floods.Go(func() error {
-			var accepted int64
-			used, err := launch.Measure(ctx, m, func(ctx context.Context) (err error) {
-				accepted, err = f.run(ctx, clients)
-				return err
-			})
-			f.checkPeak(t, used.Anonymous, accepted)
-			return err
-		})
-	}
-	check(t, floods.Wait())
-}
-
 func TestTuningToZeroEndsTheRefusals(t *testing.T) {
 	d, _ := start(t, nil, smallestLimit)
 	tune := exec.CommandContext(deadline(t), need.Sluice(t), "tune", "--data-dir="+d.Dir,
@@ -187,39 +160,5 @@ func TestAutomaticCompactionRunsWhileClientsAreRefused(t *testing.T) {
 	}
 	if n := strings.Count(testkit.WholeLog(t, d), "failed auto periodic compaction"); n > 0 {
 		t.Errorf("%d compactions failed", n)
-	}
-}
-
-// The largest request exceeds several of the queues that the smallest limit leaves.
-func TestLargestWritesReachEveryMemberUnderTheSmallestLimit(t *testing.T) {
-	longtest.Only(t)
-	ctx, program := deadline(t), need.Sluice(t)
-	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, smallestLimit,
-		"--waiting-bytes-max=10MiB") // admits four such writes at once
-	check(t, err)
-	defer cluster.Kill()
-	check(t, cluster.Start(ctx))
-	for _, m := range cluster.Members { // the leader stops probing a follower once it has acknowledged an entry
-		check(t, whenReady(ctx, m, shape{puts: 1, keys: 1, clients: 1, keyBytes: 24, valueBytes: 100}.write))
-	}
-	s := shape{puts: 6, keys: 6, clients: 4, keyBytes: 24, valueBytes: largestValue}
-	for _, m := range cluster.Members {
-		check(t, whenReady(ctx, m, s.write))
-		for _, reader := range cluster.Members { // a follower with six such entries to apply must drop the next
-			check(t, whenReady(ctx, reader, s.read))
-		}
-	}
-	for _, m := range cluster.Members {
-		series, err := m.Scrape(ctx)
-		check(t, err)
-		if series["etcd_server_leader_changes_seen_total"] > 1 {
-			continue // a new leader may send entries twice
-		}
-		for name, n := range series {
-			if n > 0 && (name == "sluice_raft_append_dropped_total" ||
-				strings.HasPrefix(name, `sluice_mailbox_rejected_total{mailbox="peer-`)) {
-				t.Errorf("%s: %s is %v", m.Name, name, n)
-			}
-		}
 	}
 }

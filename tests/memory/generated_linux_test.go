@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package memory
 
 import (
@@ -19,7 +21,6 @@ import (
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
 	"sluice/internal/sleep"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -32,7 +33,6 @@ var (
 // Under any generated load, every member's anonymous memory stays within its limit, no request fails, a killed member
 // becomes ready again, and the heap returns to its size before the load, plus the caches.
 func TestGeneratedLoadsStayWithinTheLimit(t *testing.T) {
-	longtest.Only(t)
 	// Many clients, a slow client and a deletion just below the usable memory, a huge one, a follower that catches up.
 	seeds := []uint64{37, 17, 89, 93}
 	if *memorySeeds > 0 {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package memory
 
 import (
@@ -8,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -16,7 +17,6 @@ import (
 	"sluice/bench/programs"
 	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -47,7 +47,6 @@ func start(t *testing.T, env []string, flags ...string) (*process.Daemon, *clien
 }
 
 func TestStoreLargerThanTheLimitStaysWithinIt(t *testing.T) {
-	longtest.Only(t)
 	const limit = 96 << 20
 	s := shape{puts: 15_000, keys: 15_000, clients: 32, keyBytes: 24, valueBytes: 16_000}
 	peaks, err := measure(t.Context(), s, need.Sluice(t), []string{fmt.Sprint("--memory-limit=", limit)})
@@ -133,30 +132,5 @@ func TestTooSmallLimitIsRejected(t *testing.T) {
 	defer d.Kill()
 	if err := d.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "must be at least 64MiB") {
 		t.Errorf("got %v", err)
-	}
-}
-
-// A backlog many times larger than the queues between the members must still reach a follower.
-func TestFollowerCatchesUpUnderTheSmallestLimit(t *testing.T) {
-	longtest.Only(t)
-	program := need.Sluice(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, "--memory-limit=64MiB")
-	check(t, err)
-	defer cluster.Kill()
-	check(t, cluster.Start(ctx))
-	leader, err := cluster.Leader(ctx)
-	check(t, err)
-	follower := cluster.Members[(slices.Index(cluster.Members, leader)+1)%3]
-	follower.Kill()
-	s := shape{puts: 600, keys: 600, clients: 8, keyBytes: 24, valueBytes: 100_000}
-	check(t, whenReady(ctx, leader, s.write))
-	check(t, follower.Spawn())
-	check(t, whenReady(ctx, follower, s.read))
-	for _, m := range cluster.Members {
-		memory, err := process.ReadMemory(m.PID())
-		check(t, err)
-		t.Logf("%s: peak resident %d MiB, anonymous now %d MiB", m.Name, memory.Peak>>20, memory.Anonymous>>20)
 	}
 }

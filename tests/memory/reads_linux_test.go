@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package memory
 
 import (
@@ -17,7 +19,6 @@ import (
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
 	"sluice/internal/sleep"
-	"sluice/tests/testkit/longtest"
 )
 
 // slowLink reads its first fastBytes at full speed, and then one small buffer per pause.
@@ -95,22 +96,5 @@ func TestSlowClientDelaysNoOtherRead(t *testing.T) {
 		if held := series[`sluice_memory_used_bytes{owner="read-budget"}`]; held < 5<<20 || len(slow) > 0 {
 			t.Errorf("%s: the reads returned when %v bytes of the slow response were left", flag, held)
 		}
-	}
-}
-
-func TestClientsThatStopHalfwayStayWithinTheLimit(t *testing.T) {
-	longtest.Only(t)
-	d, c := start(t, nil, smallestLimit)
-	store(t, c, "p/", 19)
-	used := peakDuring(t, d, func() error {
-		for range 3 {
-			listSlowly(t, d, "p/", 5<<20, time.Hour)
-		}
-		return nil
-	})
-	series, err := d.Scrape(t.Context())
-	check(t, err)
-	if held := series[`sluice_memory_used_bytes{owner="read-budget"}`]; held == 0 || held > 22<<20 || used > 64<<20 {
-		t.Errorf("%v bytes are charged, and the peak was %d MiB", held, used>>20)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package memory
 
 import (
@@ -22,7 +24,6 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -214,7 +215,6 @@ func (l spaceLoad) compact(t *testing.T, c *process.Cluster, filled, revision in
 
 // Both servers compact copies of the same data directories.
 func TestCompactionGrowsTheFileAtMost8MiBMoreThanEtcds(t *testing.T) {
-	longtest.Only(t)
 	etcd, sluice := need.Oracle(t).Etcd, need.Sluice(t)
 	for i := range *spaceSeeds {
 		l := generateSpaceLoad(*firstSpaceSeed + i)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package observe
 
 import (
@@ -13,7 +15,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -129,7 +130,6 @@ func tells(t *testing.T, program string, flags ...string) (list []told) {
 
 // What etcd tells of a request in a span of its own, with the events on its way through consensus, Sluice tells too.
 func TestSpansAsEtcd(t *testing.T) {
-	longtest.Only(t)
 	tools := need.Oracle(t)
 	program := testkit.Sluice(t)
 	// A request that is traced for being slow or queued has further attributes, which give the reason.

@@ -1,10 +1,11 @@
+//go:build integration || long
+
 package observe
 
 import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
-	"flag"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -17,10 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit/jaeger"
-	"sluice/tests/testkit/longtest"
 )
-
-var withJaeger = flag.Bool("jaeger", false, "run TestJaeger outside the long form; the first run builds Jaeger")
 
 // keyFiles writes a certificate of loopback and its key.
 func keyFiles(t *testing.T) (certFile, keyFile string) {
@@ -79,9 +77,6 @@ func startWithJaeger(t *testing.T) *jaegerCluster {
 // A put, a read, a watch event, a lease expiry, a renewal and a contended lock each give one complete trace in a
 // real Jaeger.
 func TestJaeger(t *testing.T) {
-	if !*withJaeger {
-		longtest.Only(t)
-	}
 	c := startWithJaeger(t)
 	asked, other := c.followers[0], c.followers[1]
 	client := c.clients[asked.Name]

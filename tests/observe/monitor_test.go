@@ -1,3 +1,5 @@
+//go:build long
+
 package observe
 
 import (
@@ -18,7 +20,6 @@ import (
 	"sluice/bench/programs"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jaeger"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -108,7 +109,6 @@ func (m monitoring) medians(ctx context.Context, member string) (map[string]time
 }
 
 func TestJaegersMonitorShowsASlowSyncAndExemplarsLeadToTraces(t *testing.T) {
-	longtest.Only(t)
 	m := startMonitoring(t)
 	c := start(t, false, []string{
 		"--enable-distributed-tracing", "--distributed-tracing-address=" + m.collector,

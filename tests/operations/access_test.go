@@ -1,8 +1,9 @@
+//go:build long
+
 package operations
 
 import (
 	"crypto/ed25519"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -75,19 +76,6 @@ func TestAdminAcceptsAPasswordOnlyWhereALoginWould(t *testing.T) {
 		s.run(1, "usage", refusal)
 		s.run(1, "tune mailbox-watch=8", refusal)
 		wantPage(t, d.Client+"/pipeline.json", nil, http.StatusUnauthorized, "issues no tokens")
-	}
-}
-
-// wantPage checks a status, and the reason that the page gets for not showing its login form.
-func wantPage(t *testing.T, url string, cfg *tls.Config, status int, noLogin string) {
-	t.Helper()
-	request, err := http.NewRequestWithContext(bounded(t), http.MethodGet, url, nil)
-	check(t, err)
-	r, err := (&http.Transport{TLSClientConfig: cfg, DisableKeepAlives: true}).RoundTrip(request)
-	check(t, err)
-	check(t, r.Body.Close())
-	if got := r.Header.Get("Sluice-No-Login"); r.StatusCode != status || !strings.Contains(got, noLogin) {
-		t.Errorf("%s: status %d and %q, want %d and %q", url, r.StatusCode, got, status, noLogin)
 	}
 }
 

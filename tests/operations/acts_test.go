@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -23,7 +25,6 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/event"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 )
@@ -45,7 +46,6 @@ func eventsOfKind(t *testing.T, d *process.Daemon, kind event.Kind) []event.Even
 }
 
 func TestDestructiveActsNameTheirCertificateAndTheirUndoWorks(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ca := pki.NewCA(t, "ca")
 	files := newSecrets(t, inPlace, ca, ca.Issue(t, "ops"))
@@ -152,7 +152,6 @@ func endLeases(t *testing.T, c *clientv3.Client, revoke func(clientv3.LeaseID)) 
 }
 
 func TestEventsNameKeysOnlyToReadersWhoMaySeeThem(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c, metricsURL := newCluster(t, testkit.Sluice(t), need.Release(t, "0.11.0")), "http://"+need.Address(t)
 	d, older := c.Members[0], c.Members[1]

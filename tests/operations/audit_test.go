@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -16,8 +18,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/health/grpc_health_v1" // registers the service's descriptor
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -35,45 +35,6 @@ import (
 )
 
 const storedValue = "stored-value"
-
-// auditFile is the path of an audit log.
-type auditFile string
-
-func withAuditLog(t *testing.T, d *process.Daemon, level string) auditFile {
-	path := filepath.Join(t.TempDir(), "audit.log")
-	d.Extra = append(d.Extra, "--audit-log="+path, "--audit-level="+level)
-	return auditFile(path)
-}
-
-func (f auditFile) text(t *testing.T) string {
-	text, err := os.ReadFile(string(f))
-	check(t, err)
-	return string(text)
-}
-
-// want waits for a line that matches the pattern.
-func (f auditFile) want(t *testing.T, pattern string) {
-	t.Helper()
-	eventually(t, func(context.Context) error {
-		if text := f.text(t); !regexp.MustCompile(pattern).MatchString(text) {
-			return fmt.Errorf("no audit line matches %s in\n%s", pattern, text[max(0, len(text)-3000):])
-		}
-		return nil
-	})
-}
-
-// dialOnce returns a connection on which, unlike with etcd's client, no call is repeated.
-func dialOnce(t *testing.T, d *process.Daemon) *grpc.ClientConn {
-	security := insecure.NewCredentials()
-	if d.TLS != nil {
-		security = credentials.NewTLS(d.TLS)
-	}
-	_, address, _ := strings.Cut(d.Client, "://")
-	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(security))
-	check(t, err)
-	t.Cleanup(func() { _ = conn.Close() })
-	return conn
-}
 
 // servedMethods returns the methods of every service that has metrics, and of those whose metrics appear late.
 func servedMethods(t *testing.T, d *process.Daemon) (methods []protoreflect.MethodDescriptor) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -14,7 +16,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/pki"
 	"sluice/tests/testkit/wait"
 )
@@ -26,7 +27,6 @@ type life struct {
 }
 
 func TestClusterChangesByItselfUnderLoad(t *testing.T) {
-	longtest.Only(t)
 	for name, kills := range map[string]bool{"undisturbed": false, "with a kill in each step": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -9,7 +11,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
 
@@ -56,30 +57,4 @@ func startUntilProbePasses(path string) func(*testing.T, *process.Daemon) {
 		spawnAll(t, d)
 		awaitFencePage(t, d.Client+path, "", http.StatusOK, "")
 	}
-}
-
-func TestRestartedLearnerSaysThatItWaitsForItsPromotion(t *testing.T) {
-	t.Parallel()
-	all := autoMembers(t, 4)
-	voters, learner := all[:3], all[3]
-	listFirst(all, 3, voters...)
-	giveFlags(all[3:], "--learner-role=replica")
-	spawnAll(t, voters...)
-	awaitVoters(t, "", voters...)
-	testkit.Start(t, learner) // a replica is ready without a vote
-	check(t, learner.Stop())
-	check(t, voters[2].Stop()) // a promotion would now raise the quorum to all live voters
-
-	metrics := "http://" + need.Address(t)
-	giveFlags(all[3:], "--learner-role=voter", "--listen-metrics-urls="+metrics)
-	spawnAll(t, learner)
-	const why = "waits for the leader to promote it"
-	awaitFinding(t, why, "--data-dir", learner.Dir)
-	for _, port := range []string{learner.Client, metrics} {
-		awaitFencePage(t, port+"/livez", "", http.StatusOK, "ok")
-		awaitFencePage(t, port+"/readyz", "", http.StatusServiceUnavailable, why)
-		awaitFencePage(t, port+"/health", "", http.StatusServiceUnavailable, why)
-	}
-	spawnAll(t, voters[2])
-	awaitVoters(t, "", all...)
 }

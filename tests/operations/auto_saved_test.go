@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -16,8 +18,6 @@ import (
 	"sluice/tests/testkit/s3"
 	"sluice/tests/testkit/s3dir"
 )
-
-const none = "--initial-restore=none"
 
 // awaitChoices waits until an empty member shows reason and both ways to go on. It must not serve meanwhile.
 func awaitChoices(t *testing.T, d *process.Daemon, reason string) {

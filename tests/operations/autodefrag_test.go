@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -15,13 +17,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
-
-const smallQuota = 4 << 20
-
-var fillValue = strings.Repeat("v", 64<<10)
 
 // startWithSmallQuota starts size members. Each has --auto-defrag.
 func startWithSmallQuota(t *testing.T, size int) (*process.Cluster, *clientv3.Client) {
@@ -39,22 +36,6 @@ func startWithSmallQuota(t *testing.T, size int) (*process.Cluster, *clientv3.Cl
 	return c, connect(t, "", c.Members...)
 }
 
-// fillToQuota writes keys under fill/ until the cluster rejects one.
-func fillToQuota(t *testing.T, c *clientv3.Client) {
-	t.Helper()
-	n := 0
-	eventually(t, func(ctx context.Context) error {
-		for ; ; n++ {
-			if _, err := c.Put(ctx, fmt.Sprint("fill/", n), fillValue); errors.Is(err, rpctypes.ErrNoSpace) {
-				return nil
-			} else if err != nil {
-				return err
-			}
-			time.Sleep(2 * time.Millisecond) // the quota is checked against the last commit, so haste overshoots it
-		}
-	})
-}
-
 // deleteAndCompact deletes the keys with a prefix and compacts the history.
 func deleteAndCompact(t *testing.T, c *clientv3.Client, prefix string) {
 	t.Helper()
@@ -68,33 +49,6 @@ func deleteAndCompact(t *testing.T, c *clientv3.Client, prefix string) {
 		}
 		return nil
 	})
-}
-
-// awaitNoSpaceAlarms waits until exactly n alarms are active.
-func awaitNoSpaceAlarms(t *testing.T, c *clientv3.Client, n int) {
-	t.Helper()
-	eventually(t, func(ctx context.Context) error {
-		r, err := c.AlarmList(ctx)
-		if err == nil && len(r.Alarms) != n {
-			return fmt.Errorf("got the alarms %v, want %d", r.Alarms, n)
-		}
-		return err
-	})
-}
-
-// awaitWritable waits until every member has a small file and takes a write, and no alarm is left.
-func awaitWritable(t *testing.T, members ...*process.Daemon) {
-	t.Helper()
-	for _, d := range members {
-		c := connect(t, "", d)
-		eventually(t, func(ctx context.Context) error {
-			if s, err := c.Status(ctx, d.Client); err != nil || s.DbSize >= smallQuota*4/5 {
-				return errors.Join(err, fmt.Errorf("%s has not shrunk: %v\n%s", d.Name, s, d.Log()))
-			}
-			return errOf(c.Put(ctx, "k", d.Name))
-		})
-		awaitNoSpaceAlarms(t, c, 0)
-	}
 }
 
 // keepWriting puts small keys in the background. The returned function stops that and lists the acknowledged ones.
@@ -152,7 +106,6 @@ func TestEmptiedStoreTakesWritesAgain(t *testing.T) {
 }
 
 func TestEmptiedClusterRecoversRepeatedlyAndOpensInEtcd(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	etcd := need.Oracle(t).Etcd
 	c, client := startWithSmallQuota(t, 3)
@@ -180,7 +133,6 @@ func TestEmptiedClusterRecoversRepeatedlyAndOpensInEtcd(t *testing.T) {
 }
 
 func TestFullStoreKeepsItsAlarmUntilEnoughIsDeleted(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c, client := startWithSmallQuota(t, 1)
 	// A file that reaches the quota has an unknown number of free pages. Lowering the quota makes sure it is full.
@@ -217,7 +169,6 @@ func TestFullStoreKeepsItsAlarmUntilEnoughIsDeleted(t *testing.T) {
 }
 
 func TestAlarmOfAStoppedMemberStaysUntilItIsRemoved(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c, _ := startWithSmallQuota(t, 3)
 	alive, gone := c.Members[:2], c.Members[2]

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -7,9 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,112 +18,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
-
-// newQuickCluster is newCluster with short election timeouts and further flags.
-func newQuickCluster(t *testing.T, programs []string, flags ...string) *process.Cluster {
-	t.Helper()
-	c := newCluster(t, programs...)
-	for _, d := range c.Members {
-		d.Extra = slices.Concat(d.Extra, []string{"--heartbeat-interval=50", "--election-timeout=500"}, flags)
-	}
-	return c
-}
-
-// backupsIn lists the backups whose names contain part, oldest first.
-func backupsIn(t *testing.T, dir, part string) []string {
-	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(dir, "*"+part+"*.db"))
-	check(t, err)
-	return paths
-}
-
-// awaitBackup returns a copy of a backup that has at least the given revision. The original may be pruned at any time.
-func awaitBackup(t *testing.T, dir string, revision int64) (path string, at int64) {
-	t.Helper()
-	path = filepath.Join(t.TempDir(), "backup.db")
-	eventually(t, func(context.Context) error {
-		for _, name := range slices.Backward(backupsIn(t, dir, "")) {
-			_, err := fmt.Sscanf(name[strings.LastIndex(name, "-"):], "-rev%d.db", &at)
-			if err == nil && at >= revision {
-				return os.Link(name, path)
-			}
-		}
-		return fmt.Errorf("no backup has revision %d", revision)
-	})
-	return path, at
-}
-
-// restoreCommand returns the command that restores a backup for d. tool is the program and its subcommand.
-func restoreCommand(t *testing.T, tool []string, backup string, d *process.Daemon, flags ...string) *exec.Cmd {
-	cluster := strings.Join(append([]string{d.Name + "=" + d.Peer}, d.Others...), ",")
-	args := slices.Concat(tool[1:], []string{
-		backup, "--data-dir", d.Dir, "--name", d.Name, "--initial-cluster", cluster,
-		"--initial-advertise-peer-urls", d.Peer,
-	}, flags)
-	return exec.CommandContext(t.Context(), tool[0], args...)
-}
-
-var printedBump = regexp.MustCompile(`--bump-revision=\d+`)
-
-// restoreAsAdvised restores members. If the first is refused with a bump, all get that one. It returns their flags.
-func restoreAsAdvised(t *testing.T, tool []string, backup string, members []*process.Daemon, flags ...string) []string {
-	t.Helper()
-	for i, d := range members {
-		out, err := restoreCommand(t, tool, backup, d, flags...).CombinedOutput()
-		if bump := printedBump.Find(out); err != nil && bump != nil && i == 0 && len(d.Others) > 0 {
-			flags = append(slices.Clip(flags), string(bump))
-			out, err = restoreCommand(t, tool, backup, d, flags...).CombinedOutput()
-		}
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", tool, err, out)
-		}
-	}
-	return flags
-}
-
-func restoreCluster(t *testing.T, tool []string, backup string, c *process.Cluster, flags ...string) {
-	t.Helper()
-	restoreAsAdvised(t, tool, backup, c.Members, flags...)
-	check(t, c.Start(t.Context()))
-}
-
-func sluiceRestore(t *testing.T) []string { return []string{testkit.Sluice(t), "restore"} }
-
-// keysAt describes all keys at a revision, or the current ones for 0.
-func keysAt(t *testing.T, c *clientv3.Client, revision int64) (keys string) {
-	t.Helper()
-	eventually(t, func(ctx context.Context) error {
-		r, err := c.Get(ctx, "k", clientv3.WithFromKey(), clientv3.WithRev(revision))
-		if err == nil {
-			keys = fmt.Sprint(r.Kvs)
-		}
-		return err
-	})
-	return keys
-}
-
-func putRevision(t *testing.T, c *clientv3.Client, key string) (revision int64) {
-	t.Helper()
-	eventually(t, func(ctx context.Context) error {
-		r, err := c.Put(ctx, key, "v")
-		if err == nil {
-			revision = r.Header.Revision
-		}
-		return err
-	})
-	return revision
-}
-
-// awaitMetric returns the value of a metric once it is at least minimum.
-func awaitMetric(t *testing.T, d *process.Daemon, name string, minimum float64) (value float64) {
-	t.Helper()
-	return patiently.Metric(t, d, name, minimum)[name]
-}
 
 func TestRestoreEndsOldWatches(t *testing.T) {
 	t.Parallel()
@@ -164,7 +61,6 @@ func TestRestoreEndsOldWatches(t *testing.T) {
 }
 
 func TestBackupTakenUnderLoadRestores(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice, tools, release, dir := testkit.Sluice(t), need.Oracle(t), need.FirstRelease(t), t.TempDir()
 	second, third, latest := need.Releases(t)[1], need.Releases(t)[2], need.LatestRelease(t)
@@ -229,31 +125,7 @@ func compactedAt(t *testing.T, c *clientv3.Client) int64 {
 	return revision
 }
 
-// wantBackupState checks the keys at a revision, a lease, and the permissions of enableAuth.
-func wantBackupState(t *testing.T, d *process.Daemon, keys string, revision int64, lease clientv3.LeaseID) {
-	t.Helper()
-	root, app := connect(t, "root", d), connect(t, "app", d)
-	if got := keysAt(t, root, revision); got != keys {
-		t.Errorf("%s has the keys\n%.500s\nwant\n%.500s", d.Name, got, keys)
-	}
-	eventually(t, func(ctx context.Context) error {
-		l, err := root.TimeToLive(ctx, lease, clientv3.WithAttachedKeys())
-		if err == nil && (l.GrantedTTL != 3600 || fmt.Sprintf("%s", l.Keys) != "[leased]") {
-			err = fmt.Errorf("%s has the lease %+v", d.Name, l)
-		}
-		return err
-	})
-	putRevision(t, app, "k")
-	eventually(t, func(ctx context.Context) error {
-		if _, err := app.Put(ctx, "z", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-			return fmt.Errorf("a forbidden write through %s: %v", d.Name, err)
-		}
-		return nil
-	})
-}
-
 func TestRestoreAcceptsSavedSnapshots(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice, etcd := testkit.Sluice(t), need.Oracle(t).Etcd
 	for _, programs := range [][]string{{etcd, sluice}, {sluice, etcd}} {
@@ -303,7 +175,6 @@ func wantDamageRefused(t *testing.T, backup string) {
 }
 
 func TestKilledRestoreCanBeRepeated(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice, dir := testkit.Sluice(t), t.TempDir()
 	source := newQuickCluster(t, []string{sluice}, "--backup-dir="+dir, "--backup-interval=200ms")
@@ -340,7 +211,6 @@ func TestKilledRestoreCanBeRepeated(t *testing.T) {
 }
 
 func TestBackupsArePrunedAndStopWithoutAQuorum(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice, dir := testkit.Sluice(t), t.TempDir()
 	c := newQuickCluster(t, []string{sluice, sluice},
@@ -378,7 +248,6 @@ func TestBackupsArePrunedAndStopWithoutAQuorum(t *testing.T) {
 }
 
 func TestBackupScheduleSurvivesARestart(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const last = "sluice_backup_last_success_timestamp_seconds"
 	dir := t.TempDir()
@@ -403,7 +272,6 @@ func TestBackupScheduleSurvivesARestart(t *testing.T) {
 }
 
 func TestPruningSparesTheBackupBeforeACleanScrub(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	d := newQuickCluster(t, []string{testkit.Sluice(t)},

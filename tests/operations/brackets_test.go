@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -12,7 +14,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -50,7 +51,6 @@ func wantPeerURL(t *testing.T, d *process.Daemon, url string) {
 }
 
 func TestStoredPeerURLsMayHaveBracketedIPv4Addresses(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := doctorCluster(t, need.Older(t, "3.6").Etcd, 2)

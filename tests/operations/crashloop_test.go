@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -10,13 +12,11 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
 
 func TestCrashesOfAllMembersAreReportedUntilAnOrderlyRestart(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := testkit.StartCluster(t, testkit.Spec{Size: 3})
 	awaitLoops := func(want int) {
@@ -43,7 +43,6 @@ func TestCrashesOfAllMembersAreReportedUntilAnOrderlyRestart(t *testing.T) {
 }
 
 func TestCrashesThatAReleaseCountedSurviveTheUpgrade(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, release := range need.Releases(t)[9:] { // those with the file
 		d := testkit.Member(t, release)
@@ -59,7 +58,6 @@ func TestCrashesThatAReleaseCountedSurviveTheUpgrade(t *testing.T) {
 }
 
 func TestRollingRestartsAndTransfersAreQuietButLostLeadersAreNot(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	release := need.LatestRelease(t)
 	c := testkit.StartCluster(t, testkit.Spec{Programs: []string{release, release, release}})

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -15,13 +17,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 )
 
 func TestHistoryNamesTheJobThatCompacted(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	d := startCluster(t, testkit.Sluice(t)).Members[0]
 	job, app := kvFrom(t, "127.0.0.2", d), connect(t, "", d)
@@ -36,7 +36,6 @@ func TestHistoryNamesTheJobThatCompacted(t *testing.T) {
 }
 
 func TestHistoryNamesTheWriterThatFilledTheDatabase(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, testkit.Sluice(t))
 	d := c.Members[0]
@@ -61,7 +60,6 @@ func TestHistoryNamesTheWriterThatFilledTheDatabase(t *testing.T) {
 }
 
 func TestAdviceNamesAForgottenRuleAndHowToRemoveIt(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	d := startCluster(t, testkit.Sluice(t)).Members[0]
 	enableAuth(t, d)
@@ -84,7 +82,6 @@ func TestAdviceNamesAForgottenRuleAndHowToRemoveIt(t *testing.T) {
 }
 
 func TestTopTellsClientsApartByCertificateAndOverJSON(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ca, d, secure := pki.NewCA(t, "ca"), testkit.Member(t, testkit.Sluice(t)), "https://"+need.Address(t)
 	d.Extra = append(testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), "--listen-client-urls="+secure+","+d.Client)

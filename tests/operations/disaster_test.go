@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -16,37 +18,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
-
-const (
-	newToken      = "--initial-cluster-token=restored"
-	forceFlag     = "--force-new-cluster"
-	missedRestore = "has missed a restore"
-)
-
-func saveSnapshot(t *testing.T, c *clientv3.Client) string {
-	t.Helper()
-	stream, err := c.Snapshot(bounded(t))
-	check(t, err)
-	f, err := os.Create(filepath.Join(t.TempDir(), "saved.db"))
-	check(t, err)
-	check(t, errors.Join(errOf(f.ReadFrom(stream)), stream.Close(), f.Close()))
-	return f.Name()
-}
-
-// twoBackups returns backups with the key kept, and with the keys kept and later.
-func twoBackups(t *testing.T) (first, second string) {
-	source := newQuickCluster(t, []string{testkit.Sluice(t)})
-	check(t, source.Start(t.Context()))
-	defer source.Kill()
-	client := connect(t, "", source.Members[0])
-	putRevision(t, client, "kept")
-	first = saveSnapshot(t, client)
-	putRevision(t, client, "later")
-	return first, saveSnapshot(t, client)
-}
 
 func restoreMembers(t *testing.T, tool []string, backup string, members []*process.Daemon, flags ...string) {
 	t.Helper()
@@ -54,58 +27,6 @@ func restoreMembers(t *testing.T, tool []string, backup string, members []*proce
 		flags = append([]string{"--bump-revision=1000000000"}, flags...)
 	}
 	restoreAsAdvised(t, tool, backup, members, append(flags, newToken)...)
-}
-
-func spawnAll(t *testing.T, members ...*process.Daemon) {
-	t.Helper()
-	for _, d := range members {
-		check(t, d.Spawn())
-	}
-}
-
-// awaitExitWith waits until one of the members has exited with text in its log.
-func awaitExitWith(t *testing.T, text string, members ...*process.Daemon) {
-	t.Helper()
-	eventually(t, func(context.Context) error {
-		for _, d := range members {
-			if hasExited(d) && strings.Contains(d.Log(), text) {
-				return nil
-			}
-		}
-		return fmt.Errorf("%s has not exited with %q:\n%s", members[0].Name, text, members[0].Log())
-	})
-}
-
-func hasExited(d *process.Daemon) bool {
-	select {
-	case <-d.Exited():
-		return true
-	default:
-		return false
-	}
-}
-
-// wantKeyNames checks the keys from k on, on each member.
-func wantKeyNames(t *testing.T, want string, members ...*process.Daemon) {
-	t.Helper()
-	for _, d := range members {
-		if got := keyNames(t, connect(t, "", d)); got != want {
-			t.Fatalf("%s has the keys %q, want %q", d.Name, got, want)
-		}
-	}
-}
-
-func keyNames(t *testing.T, c *clientv3.Client) string {
-	t.Helper()
-	var names []string
-	eventually(t, func(ctx context.Context) error {
-		r, err := c.Get(ctx, "k", clientv3.WithFromKey())
-		for i := 0; err == nil && i < len(r.Kvs); i++ {
-			names = append(names, string(r.Kvs[i].Key))
-		}
-		return err
-	})
-	return strings.Join(names, " ")
 }
 
 // finishRestore restores the members that were left out, and checks the whole cluster.
@@ -144,7 +65,6 @@ func TestEmptyMajorityNeverServesBesideARestoredMember(t *testing.T) {
 }
 
 func TestEmptyMajorityStopsWhenARestoredMemberAppears(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
@@ -165,7 +85,6 @@ func TestEmptyMajorityStopsWhenARestoredMemberAppears(t *testing.T) {
 }
 
 func TestMinorityThatWasRestoredDifferentlyNeverServes(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice, tools, ours := testkit.Sluice(t), need.Oracle(t), sluiceRestore(t)
 	backup, other := twoBackups(t)
@@ -195,7 +114,6 @@ func TestMinorityThatWasRestoredDifferentlyNeverServes(t *testing.T) {
 }
 
 func TestEmptyEtcdCannotJoinRestoredMembersAsAFounder(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
@@ -222,7 +140,6 @@ func TestEmptyEtcdCannotJoinRestoredMembersAsAFounder(t *testing.T) {
 }
 
 func TestRestoredStrayCannotStopAnEstablishedCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
@@ -293,16 +210,6 @@ func startRunningClients(t *testing.T, c *process.Cluster, divide func()) *runni
 	return r
 }
 
-func awaitValue[T any](t *testing.T, what string, ch <-chan T) (value T) {
-	t.Helper()
-	select {
-	case value = <-ch:
-	case <-bounded(t).Done():
-		t.Fatalf("no %s has arrived", what)
-	}
-	return value
-}
-
 // verify checks that each client has recovered or got an error.
 func (r *runningClients) verify(t *testing.T) {
 	t.Helper()
@@ -355,9 +262,6 @@ func TestClientsRecoverOrFailAfterAForcedNewCluster(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"simple", "jwt"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind == "jwt" {
-				longtest.Only(t)
-			}
 			t.Parallel()
 			c := newCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, 3)...)
 			addFlags(tokenFlag(t, kind), c.Members...)
@@ -376,7 +280,6 @@ func TestClientsRecoverOrFailAfterAForcedNewCluster(t *testing.T) {
 }
 
 func TestLaterMembersGetTheStateOfAForcedCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice, etcd := testkit.Sluice(t), need.Oracle(t).Etcd
 	// The survivor's database stays behind its log, so the forced start must apply entries before it bumps.
@@ -426,15 +329,7 @@ func TestLaterMembersGetTheStateOfAForcedCluster(t *testing.T) {
 	}
 }
 
-func currentRevision(t *testing.T, c *clientv3.Client) int64 {
-	t.Helper()
-	r, err := c.Get(bounded(t), "k")
-	check(t, err)
-	return r.Header.Revision
-}
-
 func TestClustersWithEqualIDsShareABackupDirectory(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := newQuickCluster(t, []string{need.Releases(t)[1]},

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -7,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,46 +23,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
-
-func fenceMarker(d *process.Daemon) string { return filepath.Join(d.Dir, "member", "snap", "fence") }
-
-// stopAndFence stops a member and leaves a marker in its directory.
-func stopAndFence(t *testing.T, d *process.Daemon) {
-	t.Helper()
-	check(t, d.Stop())
-	check(t, os.WriteFile(fenceMarker(d), []byte(`{"version": 1, "reason": "data differs"}`), 0o600))
-}
-
-// awaitFencePage waits until url responds with the status code and the text. A body makes the request a POST.
-func awaitFencePage(t *testing.T, url, body string, code int, text string) {
-	t.Helper()
-	method := http.MethodGet
-	if body != "" {
-		method = http.MethodPost
-	}
-	eventually(t, func(ctx context.Context) error {
-		req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
-		check(t, err)
-		req.Close = true
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			return err
-		}
-		got, err := io.ReadAll(resp.Body)
-		if resp.StatusCode != code || !strings.Contains(string(got), text) {
-			err = fmt.Errorf("%s: got %d %s, want %d %s", url, resp.StatusCode, got, code, text)
-		}
-		return errors.Join(err, resp.Body.Close())
-	})
-}
-
-func awaitFencedProbe(t *testing.T, d *process.Daemon) {
-	t.Helper()
-	awaitFencePage(t, d.Client+"/readyz", "", http.StatusServiceUnavailable, "member is fenced")
-}
 
 func TestSoleMemberStaysFencedUntilMarkerIsDeleted(t *testing.T) {
 	t.Parallel()
@@ -99,7 +62,6 @@ func TestSoleMemberStaysFencedUntilMarkerIsDeleted(t *testing.T) {
 }
 
 func TestOtherProgramsIgnoreFenceMarker(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	d := startCluster(t, sluice).Members[0]
@@ -116,7 +78,6 @@ func TestOtherProgramsIgnoreFenceMarker(t *testing.T) {
 }
 
 func TestFencedMemberKeepsWipedPeerFromRejoining(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	program := testkit.Sluice(t)
 	c := startCluster(t, program, program)
@@ -262,7 +223,6 @@ func replaceWhilePaused(t *testing.T, d *process.Daemon, from, to string) (found
 }
 
 func TestClientsFailOverFromFencedLeader(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	program := testkit.Sluice(t)
 	c := newCluster(t, program, program, program)
@@ -298,7 +258,6 @@ func TestClientsFailOverFromFencedLeader(t *testing.T) {
 }
 
 func TestFencedMemberReturnsLeadershipToEtcd(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	etcd := need.Oracle(t).Etcd
 	c := startCluster(t, testkit.Sluice(t), etcd, etcd)

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -18,7 +20,6 @@ import (
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // lastMember is the killed survivor of a cluster. Its database has applied its whole log.
@@ -149,7 +150,6 @@ func (m *lastMember) wantRefusal(t *testing.T, reason string, before []string) {
 }
 
 func TestForcedStartKeepsADatabaseThatIsAheadOfItsLog(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, receivesSnapshot := range map[string]bool{"whole log": false, "received snapshot": true} {
 		t.Run(name, func(t *testing.T) {

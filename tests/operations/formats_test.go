@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -7,7 +9,6 @@ import (
 	"testing"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -15,7 +16,6 @@ import (
 const formatsRelease = "0.11.0"
 
 func TestDirectoryIDsOfAReleaseStillExposeAnEmptiedMember(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	release := need.Release(t, formatsRelease)
 	c := startCluster(t, release)
@@ -37,7 +37,6 @@ func TestDirectoryIDsOfAReleaseStillExposeAnEmptiedMember(t *testing.T) {
 }
 
 func TestForceThatAReleaseMarkedIsStillIgnored(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	release := need.Release(t, formatsRelease)
 	c := newCluster(t, release)
@@ -54,7 +53,6 @@ func TestForceThatAReleaseMarkedIsStillIgnored(t *testing.T) {
 }
 
 func TestIncidentsOfAReleaseAreListedAfterTheUpgrade(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	d := startCluster(t, need.Release(t, formatsRelease)).Members[0]
 	client := connect(t, "", d)
@@ -66,7 +64,6 @@ func TestIncidentsOfAReleaseAreListedAfterTheUpgrade(t *testing.T) {
 }
 
 func TestSumOfAReleaseStillExposesAChangedValue(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	d := startCluster(t, need.Release(t, formatsRelease)).Members[0]
 	check(t, errOf(connect(t, "", d).Put(bounded(t), "account", soundAmount)))
@@ -80,7 +77,6 @@ func TestSumOfAReleaseStillExposesAChangedValue(t *testing.T) {
 }
 
 func TestRecordingOfAReleaseReplays(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const puts = 40
 	source, target := testkit.StartMember(t), testkit.StartMember(t)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -39,26 +41,6 @@ func restartAdding(t *testing.T, d *process.Daemon, flags ...string) {
 	check(t, d.Stop())
 	d.Extra = slices.Concat(d.Extra, flags)
 	testkit.Start(t, d)
-}
-
-func TestFounderThatSeesAnOutdatedArchiveIsReported(t *testing.T) {
-	t.Parallel()
-	all, _, archive := startOnS3(t, 3)
-	var outdated string
-	eventually(t, func(context.Context) error { // an idle record may be replaced meanwhile
-		outdated = t.TempDir()
-		return os.CopyFS(outdated, os.DirFS(archive))
-	})
-	mirror := s3dir.Start(t, outdated)
-	mirror.Set(s3dir.Faults{Deny: http.MethodPut}) // or the founder would update it after winning an election
-	restartAdding(t, all[0], mirror.Flags()...)
-	putArchived(t, all[1], archive, "k1")
-	awaitFinding(t, unrestorable+": m1 would restore it, but does not see", "--data-dir", all[2].Dir)
-
-	restartAdding(t, all[0], s3dir.Start(t, archive).Flags()...)
-	awaitNotice(t, all[2], "founded an empty cluster")
-	loseAndReturn(t, all)
-	wantKeyNames(t, "k0 k1", all...)
 }
 
 func TestFounderThatMayNotDownloadIsReported(t *testing.T) {

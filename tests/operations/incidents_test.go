@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -14,7 +16,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -37,7 +38,6 @@ func awaitHistory(t *testing.T, d *process.Daemon, flags []string, patterns ...s
 var lastHour = []string{"--since", "1h"}
 
 func TestHistoryKeepsALeadersDeathThroughRestartsAndADamagedFile(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startCluster(t, testkit.Sluice(t), testkit.Sluice(t), testkit.Sluice(t))
 	dying, second, third := c.Members[0], c.Members[1], c.Members[2]
@@ -68,7 +68,6 @@ func TestHistoryKeepsALeadersDeathThroughRestartsAndADamagedFile(t *testing.T) {
 }
 
 func TestEtcdAndTheLastReleaseStartBesideAHistory(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startCluster(t, testkit.Sluice(t), need.Release(t, "0.10.0"), need.Oracle(t).Etcd)
 	d := c.Members[0]
@@ -81,7 +80,6 @@ func TestEtcdAndTheLastReleaseStartBesideAHistory(t *testing.T) {
 }
 
 func TestMemberThatWaitsLongForItsFirstDataSurvivesAndRestarts(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := testkit.StartCluster(t, testkit.Spec{Size: 1, Flags: []string{"--snapshot-count=10", "--snapshot-catchup-entries=5"}})
 	client := connect(t, "", c.Members[0])

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -13,7 +15,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // startUnreachable lets a new member learn the term but none of the data, and stops it.
@@ -36,7 +37,6 @@ func startUnreachable(t *testing.T, d *process.Daemon) {
 }
 
 func TestMemberRestartsBeforeItsFirstSnapshotAfterAMembershipChange(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, learner := range map[string]bool{"learner": true, "second voter": false} {
 		t.Run(name, func(t *testing.T) {

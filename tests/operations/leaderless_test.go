@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -12,12 +14,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // Only a call that requires a leader may fail for lack of one. The first member leads, and the last gets the writes.
 func TestWriteWithoutALeaderWaitsOrTimesOut(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		links bool

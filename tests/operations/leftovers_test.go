@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -9,12 +11,10 @@ import (
 	"time"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 func TestForgottenForceIsIgnoredUntilItsMarkIsDeleted(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := newCluster(t, sluice)
@@ -43,7 +43,6 @@ func TestForgottenForceIsIgnoredUntilItsMarkIsDeleted(t *testing.T) {
 }
 
 func TestCloneDoesNotStartUnderTheDefaultStateButAMovedMemberDoes(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := startCluster(t, sluice, sluice, sluice)
@@ -64,7 +63,6 @@ func TestCloneDoesNotStartUnderTheDefaultStateButAMovedMemberDoes(t *testing.T) 
 }
 
 func TestMemberRestartsWithoutItsNameAndInitialFlags(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := testkit.StartCluster(t, testkit.Spec{Size: 3})
 	d := c.Members[2]
@@ -74,7 +72,6 @@ func TestMemberRestartsWithoutItsNameAndInitialFlags(t *testing.T) {
 }
 
 func TestSnapshotRescuesALearnerWhoseVotersAreLost(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := testkit.StartCluster(t, testkit.Spec{})
 	learner, err := c.Add(bounded(t), testkit.Sluice(t), true)
@@ -84,7 +81,6 @@ func TestSnapshotRescuesALearnerWhoseVotersAreLost(t *testing.T) {
 }
 
 func TestSnapshotOfALaggingMemberHasEveryAcknowledgedWrite(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := testkit.StartCluster(t, testkit.Spec{Size: 3, Links: true, Flags: []string{"--election-timeout=3000"}})
 	testkit.NameLinks(t, c)

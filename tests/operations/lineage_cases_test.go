@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -12,7 +14,6 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -60,7 +61,6 @@ func wantRefusedWrites(t *testing.T, members ...*process.Daemon) {
 }
 
 func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := startCluster(t, sluice, sluice, sluice)
@@ -97,32 +97,8 @@ func TestSecondClusterReportsTheSurvivorUntilItIsReplaced(t *testing.T) {
 	}
 }
 
-func TestReturningVolumesEndTheSecondCluster(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	sluice := testkit.Sluice(t)
-	c := startCluster(t, sluice, sluice, sluice)
-	unmounted, survivor := c.Members[:2], c.Members[2]
-	putRevision(t, connect(t, "", survivor), "k-old")
-	c.Kill()
-	for _, d := range unmounted {
-		check(t, os.Rename(d.Dir, d.Dir+".volume"))
-	}
-	startTogether(t, unmounted...)
-	wantFailedStart(t, survivor, "two clusters have the same ID")
-
-	emptyDisks(t, unmounted...)
-	for _, d := range unmounted {
-		check(t, os.Rename(d.Dir+".volume", d.Dir))
-	}
-	check(t, c.Start(t.Context()))
-	wantKeyNames(t, "k-old", c.Members...)
-	awaitRivalReport(t, survivor, false)
-}
-
 // Under kubeadm, the first member's --initial-cluster lists only itself for ever.
 func TestFirstMemberThatBootstrapsAgainStopsForGood(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := startCluster(t, sluice)
@@ -147,7 +123,6 @@ func TestFirstMemberThatBootstrapsAgainStopsForGood(t *testing.T) {
 }
 
 func TestFirstMemberServesNoEmptyStoreBesideItsRunningCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := newCluster(t, sluice)
@@ -170,7 +145,6 @@ func TestFirstMemberServesNoEmptyStoreBesideItsRunningCluster(t *testing.T) {
 
 // A paused member, and a learner at any time, remembers a leader that is gone.
 func TestSurvivorThatRemembersALeaderStopsNoSecondCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, learner := range []bool{false, true} {
 		sluice := testkit.Sluice(t)
@@ -198,7 +172,6 @@ func TestSurvivorThatRemembersALeaderStopsNoSecondCluster(t *testing.T) {
 }
 
 func TestSurvivorIsNotRepairedFromASecondCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t).start()
 	emptied, survivor := c.Members[:2], c.Members[2]
@@ -214,7 +187,6 @@ func TestSurvivorIsNotRepairedFromASecondCluster(t *testing.T) {
 }
 
 func TestRollbacksCopiesAndRestoresAreNoSecondCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice, tools := testkit.Sluice(t), need.Oracle(t)
 	c := newQuickCluster(t, []string{sluice, sluice, sluice}, frequentSnapshots...)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -17,7 +19,6 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -45,7 +46,6 @@ type diskLoss struct {
 // Whichever members lose their disks, and in whatever order all start, no survivor serves beside a second cluster, lacks
 // an acknowledged write while it serves, or is overwritten.
 func TestNoSurvivorJoinsASecondCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for seed := *firstLossSeed; seed < *firstLossSeed+*lossSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

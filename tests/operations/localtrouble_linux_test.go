@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -14,12 +16,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 func TestNoSpaceEndsBesideMembersThatCannotDefragment(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t, "--auto-repair=false", "--scrub-interval=1s", fmt.Sprint("--quota-backend-bytes=", smallQuota)).start()
 	fenced, healthy := c.Members[2], []*process.Daemon{c.Members[0], c.Members[1]}
@@ -44,7 +44,6 @@ func TestNoSpaceEndsBesideMembersThatCannotDefragment(t *testing.T) {
 }
 
 func TestLearnerOverItsQuotaRaisesNoAlarm(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	program := testkit.Sluice(t)
 	c := startCluster(t, program)
@@ -72,7 +71,6 @@ func expectWritesBeside(t *testing.T, client *clientv3.Client, d *process.Daemon
 }
 
 func TestRepairWaitsUntilItLeavesTheReserve(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	volume := t.TempDir()
 	if err := syscall.Mount("tmpfs", volume, "tmpfs", 0, "size=64m"); err != nil {
@@ -100,7 +98,6 @@ func TestRepairWaitsUntilItLeavesTheReserve(t *testing.T) {
 }
 
 func TestClientsAvoidAMemberThatRestartedWithoutAQuorum(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := testkit.StartCluster(t, testkit.Spec{Size: 3, Links: true})
 	alone := c.Members[2]

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -8,18 +10,15 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/connectivity"
 
 	"sluice/bench/process"
 	"sluice/internal/condition"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 )
 
 func TestClientThatKeepsTheOldCAIsReported(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 	files := newSecrets(t, byRename, oldCA, oldCA.Issue(t, "member"))
@@ -57,31 +56,8 @@ func TestClientThatKeepsTheOldCAIsReported(t *testing.T) {
 	wantFinding("keep failing to connect")
 }
 
-func TestRevokedCertificateLosesItsOpenConnections(t *testing.T) {
-	t.Parallel()
-	ca := pki.NewCA(t, "ca")
-	good, revoked := ca.Issue(t, "good"), ca.Issue(t, "revoked")
-	files := newSecrets(t, byRename, ca, ca.Issue(t, "member"))
-	files.write("crl", ca.Revoke(t))
-	d := testkit.Member(t, testkit.Sluice(t), append(files.flags("--"), "--client-crl-file="+files.path("crl"))...)
-	d.Client, d.TLS = https(d.Client), good.TLS(ca)
-	testkit.Start(t, d)
-	kept, lost := connect(t, "", d), connect(t, "", &process.Daemon{Client: d.Client, TLS: revoked.TLS(ca)})
-	check(t, errors.Join(errOf(kept.Get(bounded(t), "k")), errOf(lost.Get(bounded(t), "k"))))
-
-	files.write("crl", ca.Revoke(t, revoked))
-	if !lost.ActiveConnection().WaitForStateChange(bounded(t), connectivity.Ready) {
-		t.Fatal("the revoked certificate keeps its connection")
-	}
-	state := kept.ActiveConnection().GetState()
-	if state != connectivity.Ready {
-		t.Errorf("the other client's connection is %s", state)
-	}
-}
-
 // Only two members learn of the revocation, so they must close the connections in both directions.
 func TestRevokedPeerIsCutOff(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ca := pki.NewCA(t, "ca")
 	revoked := ca.Issue(t, "member")

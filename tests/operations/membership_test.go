@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -17,7 +19,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 	"sluice/tests/testkit/wait"
@@ -43,7 +44,6 @@ type memberChange struct {
 
 // The strict check would refuse the last change of each case if the calls came in turn.
 func TestConcurrentMembershipChangesKeepTheQuorum(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		dead    int // voters besides the three that run
@@ -118,18 +118,6 @@ func changeAtOnce(t *testing.T, members []*process.Daemon, changes []memberChang
 	return accepted, refused
 }
 
-func memberIDOf(t *testing.T, d *process.Daemon) (id uint64) {
-	t.Helper()
-	eventually(t, func(ctx context.Context) error {
-		response, err := d.Status(ctx)
-		if err == nil {
-			id = response.Header.MemberId
-		}
-		return err
-	})
-	return id
-}
-
 // promoteUntilDecided repeats a promotion while the learner is not ready, or the cluster is electing a leader.
 func promoteUntilDecided(t *testing.T, client *clientv3.Client, id uint64) {
 	t.Helper()
@@ -155,7 +143,6 @@ func wantLearners(t *testing.T, client *clientv3.Client, want int) {
 
 // A learner that has stopped keeps its share of the log for a long time, so that alone does not show that it is ready.
 func TestLearnerIsPromotedOnlyWhileItRuns(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		voters int
@@ -210,7 +197,6 @@ func TestLearnerIsPromotedOnlyWhileItRuns(t *testing.T) {
 }
 
 func TestRequestedPromotionIsCountedOnce(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, throughLeader := range []bool{true, false} {
 		cluster := testkit.StartCluster(t, testkit.Spec{Size: 2, Dir: testkit.ShortDir(t)})
@@ -238,7 +224,6 @@ func TestRequestedPromotionIsCountedOnce(t *testing.T) {
 
 // A client that authenticates by its certificate has no token that a follower could pass on to the leader.
 func TestRootWithOnlyACertificatePromotesThroughAFollower(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ca := pki.NewCA(t, "ca")
 	flags := append(testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), "--client-cert-auth", "--bcrypt-cost=4")

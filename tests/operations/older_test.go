@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -20,14 +22,12 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // olderCluster describes a cluster of an older etcd. Its test runs in the long form only.
 func olderCluster(t *testing.T, release string, size int, flags ...string) *process.Cluster {
 	t.Helper()
-	longtest.Only(t)
 	t.Parallel()
 	return doctorCluster(t, need.Older(t, release).Etcd, size, flags...)
 }
@@ -83,19 +83,6 @@ func spawnSluice(t *testing.T, d *process.Daemon, flags ...string) *process.Daem
 	check(t, trial.Spawn())
 	t.Cleanup(trial.Kill)
 	return &trial
-}
-
-func wantExit(t *testing.T, d *process.Daemon, words ...string) {
-	t.Helper()
-	select {
-	case <-d.Exited():
-	case <-bounded(t).Done():
-		t.Fatalf("Sluice keeps running:\n%s", d.Log())
-	}
-	missing := slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(d.Log(), word) })
-	if d.State().ExitCode() != 1 || missing {
-		t.Fatalf("%v, want exit status 1 and %q in:\n%s", d.State(), words, d.Log())
-	}
 }
 
 // wantRefusal checks that doctor and a start give the same reason and commands, and that neither changes a file. It
@@ -334,7 +321,6 @@ func TestPromotedLearnersStayVoters(t *testing.T) {
 }
 
 func TestRestoreByAnOldToolIsCarriedOverOrRefused(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	etcdctl, etcdutl := need.Older(t, "3.4").Etcdctl, need.Older(t, "3.5").Etcdutl
 	source := doctorCluster(t, testkit.Sluice(t), 1)
@@ -453,7 +439,6 @@ func TestRestoreKeepsKeysLeasesUsersAndRoles(t *testing.T) {
 
 func TestRollingSwapAndBackUnderLoad(t *testing.T) {
 	forReleases(t, func(t *testing.T, release string) {
-		longtest.Only(t)
 		t.Parallel()
 		etcd := need.Oracle(t).Etcd
 		if release != "3.7" {

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -8,14 +10,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 // etcd 3.6 leaves out some checks when it applies another member's transaction, so such a transaction must not reach
 // the log if it is going to fail on Sluice.
 func TestFailedTransactionChangesNothingOnAnOlderEtcd(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startCluster(t, testkit.Sluice(t), need.Older(t, "3.6").Etcd)
 	sluice, etcd := c.Members[0], c.Members[1]
@@ -65,7 +65,6 @@ func TestFailedTransactionChangesNothingOnAnOlderEtcd(t *testing.T) {
 
 // Early releases of etcd 3.6 take a member's role from the change that updates its peer URLs.
 func TestUpdatedLearnerStaysALearnerOnAnOlderEtcd(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startCluster(t, testkit.Sluice(t), need.Older(t, "3.6").Etcd)
 	awaitClusterVersion(t, "3.6", c.Members...)

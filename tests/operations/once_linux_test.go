@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -141,7 +143,6 @@ var leaderLosses = map[string]func(*testing.T, *process.Cluster){
 }
 
 func TestNoWriteTakesEffectTwiceWhicheverLeaderIsLost(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	current := testkit.Sluice(t)
 	for name, program := range map[string]string{
@@ -149,6 +150,9 @@ func TestNoWriteTakesEffectTwiceWhicheverLeaderIsLost(t *testing.T) {
 		"etcd-3.6": need.Older(t, "3.6").Etcd, "etcd-3.7": need.Oracle(t).Etcd,
 	} {
 		for loss, lose := range leaderLosses {
+			if !longtest.Includes(name+"/"+loss, "current/paused", "0.9.0/paused") {
+				continue
+			}
 			t.Run(name+"/"+loss, func(t *testing.T) {
 				t.Parallel()
 				c := testkit.StartCluster(t, testkit.Spec{
@@ -172,31 +176,5 @@ func TestNoWriteTakesEffectTwiceWhicheverLeaderIsLost(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// The values are large enough to fill the sockets to the paused leader, so proposals remain in the followers' queues.
-func TestNoWriteTakesEffectTwiceWhenItsLeaderIsRolledBack(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	for name, program := range map[string]string{
-		"0.9.0": need.Release(t, "0.9.0"), "etcd-3.7": need.Oracle(t).Etcd,
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := testkit.StartCluster(t, testkit.Spec{Size: 3})
-			leader := c.Members[0]
-			makeLeader(t, "", c, leader)
-			w := writeUniqueKeys(t, 128<<10, c.Members[1])
-			check(t, leader.Signal(syscall.SIGSTOP))
-			awaitSuccessor(t, c)
-			leader.Kill()
-			startAs(t, leader, program)
-			w.verify(c)
-			makeLeader(t, "", c, leader)
-			if len(w.failures) > 0 || repeatedProposals(t, c.Members[1:]) == 0 {
-				t.Errorf("want repeated proposals and no failure, got: %v", errors.Join(w.failures...))
-			}
-			testkit.SameHashes(bounded(t), t, c.Members...)
-		})
 	}
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -9,11 +11,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 func TestLeasesOutliveAPauseOfTheWholeCluster(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const ttl = 6
 	for name, size := range map[string]int{"one member": 1, "three members": 3} {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -16,7 +18,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -97,7 +98,6 @@ func startLearnerAndFillItsVolume(t *testing.T) (c voterAndLearner, filler strin
 }
 
 func TestLearnerWithAFullVolumeIsNotPromoted(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	t.Run("in an idle cluster", func(t *testing.T) {
 		t.Parallel()

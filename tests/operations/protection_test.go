@@ -1,16 +1,13 @@
+//go:build long
+
 package operations
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )
@@ -43,25 +40,6 @@ func TestChangeIsRefusedWhenDirectoryAndVariableNameDifferentClusters(t *testing
 	}
 	shell.with("ETCDCTL_ENDPOINTS="+local.Client).run(0, revert)
 	wantKeyNames(t, "k-exported", local)
-}
-
-// wantRefusedStart checks that an empty member exits with text, and has founded nothing.
-func wantRefusedStart(t *testing.T, d *process.Daemon, text string) {
-	t.Helper()
-	spawnAll(t, d)
-	patiently.Until(t, func(ctx context.Context) error {
-		if _, err := d.Status(ctx); err == nil {
-			t.Fatal("the member serves")
-		}
-		if !hasExited(d) {
-			return errors.New("the member has not exited")
-		}
-		return nil
-	})
-	_, err := os.Stat(filepath.Join(d.Dir, "member", "wal"))
-	if d.State().Success() || !strings.Contains(d.Log(), text) || err == nil {
-		t.Fatalf("%v, want an error with %q and no data:\n%s", d.State(), text, d.Log())
-	}
 }
 
 func TestVariableOfTheFirstStateStopsAnEmptyMemberWithoutAuto(t *testing.T) {

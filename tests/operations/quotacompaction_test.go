@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -17,7 +19,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 // stalledWatch watches a key from now on, and buffers little until its caller reads.
@@ -94,7 +95,6 @@ func putSlowly(t *testing.T, client *clientv3.Client, key string, size, bytesPer
 }
 
 func TestQuotaModeKeepsLargeValuesFromGrowingAFragmentedFile(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const quota = 16 << 20
 	d := testkit.StartMember(t, quotaMode, fmt.Sprint("--quota-backend-bytes=", quota))
@@ -113,7 +113,6 @@ func TestQuotaModeKeepsLargeValuesFromGrowingAFragmentedFile(t *testing.T) {
 }
 
 func TestQuotaModeFollowsTheFullestVoter(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const quota = 16 << 20
 	c := newCluster(t, testkit.Sluice(t), testkit.Sluice(t))

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -28,7 +30,6 @@ import (
 	"sluice/server/diagnosis/report"
 	"sluice/server/rpc/lockpb"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 	"sluice/tests/testkit/wait"
@@ -165,7 +166,6 @@ func clientMistakes(t *testing.T, d *process.Daemon) []clientMistake {
 }
 
 func TestMemberCountsEveryErrorThatItsClientsCount(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, transport := range []string{"native", "grpc-go"} {
 		t.Run(transport, func(t *testing.T) {
@@ -198,7 +198,6 @@ func TestMemberCountsEveryErrorThatItsClientsCount(t *testing.T) {
 }
 
 func TestOnlyAReloadThatLocksOutClientsIsAFinding(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ca, renewedCA, strangers := pki.NewCA(t, "ca"), pki.NewCA(t, "ca"), pki.NewCA(t, "ca")
 	flags, address := testkit.TLSFlags(t, "--", ca, ca.Issue(t, "member")), need.Address(t)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -14,12 +16,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 func TestReleasedSnapshotsRestore(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	need.ForEachRelease(t, func(t *testing.T, release string) {
 		t.Parallel()
@@ -32,7 +32,6 @@ func TestReleasedSnapshotsRestore(t *testing.T) {
 }
 
 func TestScheduledBackupOfEveryReleaseRestores(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, release := range need.Releases(t)[1:] { // the first has no scheduled backups
 		dir := t.TempDir()
@@ -68,7 +67,6 @@ func restoreBackupOf(t *testing.T, program string, flags []string, save backupSo
 
 // Each version scrubs together with the other, and stays fenced on a marker that the other has written.
 func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	type change struct{ from, to string }
 	changes, current := map[string]change{}, testkit.Sluice(t)
@@ -99,7 +97,6 @@ func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 
 // The logs have a release's membership changes, and a waiting member has its joining ticket.
 func TestUpgradeDuringAReplacementKeepsTheTicketAndTheData(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, release := range need.Releases(t)[6:] { // those with auto
 		cluster := newQuickCluster(t, []string{release, release, release}, auto, "--strict-reconfig-check")
@@ -148,7 +145,6 @@ func TestChangedValueThatAReleaseFoundStaysRefused(t *testing.T) {
 }
 
 func TestNoticeAndRetiredMarkOfAReleaseSurviveTheUpgrade(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, release := range need.Releases(t)[7:] { // those with these files
 		cluster := newQuickCluster(t, []string{release, release, release}, auto, "--strict-reconfig-check")
@@ -181,7 +177,6 @@ func TestNoticeAndRetiredMarkOfAReleaseSurviveTheUpgrade(t *testing.T) {
 }
 
 func TestRevisionOfSixteenDigitsNeverFallsInARestore(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	_, backup := twoBackups(t)
 	dir := t.TempDir()
@@ -204,7 +199,6 @@ func TestRevisionOfSixteenDigitsNeverFallsInARestore(t *testing.T) {
 }
 
 func TestFreelistThatAReleaseStoredSurvivesUpgradeAndRollback(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const keys, valueBytes = 48, 1 << 20           // a small database stores no freelist
 	for _, release := range need.Releases(t)[8:] { // those that store it
@@ -254,7 +248,6 @@ func storesFreelist(t *testing.T, path string) bool {
 }
 
 func TestBackupsThatAReleaseMarkedAsContinuedExpire(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, release := range need.Releases(t)[8:] { // those with the marker
 		dir := t.TempDir()

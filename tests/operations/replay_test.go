@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -12,7 +14,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -66,7 +67,6 @@ func TestNewMemberDoesNotReapplyOldEntries(t *testing.T) {
 }
 
 func TestLaggingMemberDoesNotReapplyOldEntries(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	release, current := need.FirstRelease(t), testkit.Sluice(t)
 	c := startCluster(t, release, release, release)

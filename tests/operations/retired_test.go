@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -7,12 +9,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 func TestRolledBackDirectoryStartsAgainOnceItHasCaughtUpUnderEtcd(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := newCluster(t, sluice, sluice, sluice)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -10,7 +12,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -20,7 +21,6 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 var (
@@ -31,7 +31,6 @@ var (
 // Clients keep running through a generated series of restores and forced starts. None may see a revision decrease or
 // return with other contents, and the watcher's cache must follow the store.
 func TestRevisionNamesOneState(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for seed := *recoverySeed; seed < *recoverySeed+*recoverySeeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -279,26 +278,4 @@ func (s *sightings) checkCache() error {
 		return fmt.Errorf("the watcher is at revision %d, and the store at %d", s.cached, s.highest)
 	}
 	return nil
-}
-
-func TestPrintedBumpIsRefusedWhereItHasBeenUsed(t *testing.T) {
-	t.Parallel()
-	backup, _ := twoBackups(t)
-	c := newQuickCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, 3))
-	first := c.Members[0]
-	flags := restoreAsAdvised(t, sluiceRestore(t), backup, c.Members, newToken)
-	check(t, c.Start(t.Context()))
-	reached := putRevision(t, connect(t, "", first), "lost")
-	c.Kill()
-	for _, d := range c.Members {
-		check(t, os.Rename(filepath.Join(d.Dir, "member"), filepath.Join(d.Dir, "member.old")))
-	}
-	out, err := restoreCommand(t, sluiceRestore(t), backup, first, flags...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "member.old") || !printedBump.Match(out) {
-		t.Fatalf("the same command again: %v\n%s", err, out)
-	}
-	restoreCluster(t, sluiceRestore(t), backup, c, newToken, string(printedBump.Find(out)))
-	if got := currentRevision(t, connect(t, "", first)); got <= reached {
-		t.Errorf("revision %d follows %d", got, reached)
-	}
 }

@@ -1,13 +1,12 @@
+//go:build long
+
 package operations
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +20,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -61,27 +59,6 @@ func joinAs(t *testing.T, c *process.Cluster, learner bool, flags ...string) (d 
 	check(t, d.Spawn())
 	awaitMembership(t, d, func(list map[string]bool) bool { _, ok := list[d.Name]; return ok })
 	return d
-}
-
-// awaitMembership waits until d's member list, from name to whether the member votes, satisfies done.
-func awaitMembership(t *testing.T, d *process.Daemon, done func(votes map[string]bool) bool) {
-	t.Helper()
-	eventually(t, func(ctx context.Context) error {
-		votes, err := listVotes(ctx, d)
-		if err == nil && !done(votes) {
-			err = fmt.Errorf("%s lists %v:\n%s", d.Name, votes, d.Log())
-		}
-		return err
-	})
-}
-
-func expectMembership(t *testing.T, d *process.Daemon, voters []*process.Daemon, learners ...*process.Daemon) {
-	t.Helper()
-	want := map[string]bool{}
-	for _, m := range slices.Concat(voters, learners) {
-		want[m.Name] = slices.Contains(voters, m)
-	}
-	awaitMembership(t, d, func(votes map[string]bool) bool { return maps.Equal(votes, want) })
 }
 
 // awaitSeriesSum waits until the sum of a series over members satisfies done.
@@ -143,18 +120,6 @@ func (w *steadyWrites) awaitProgress() {
 	awaitWrites(w.t, &w.count, 10)
 }
 
-// awaitWrites waits until count has risen by n.
-func awaitWrites(t *testing.T, count *atomic.Int64, n int64) {
-	t.Helper()
-	want := count.Load() + n
-	eventually(t, func(context.Context) error {
-		if count.Load() < want {
-			return errors.New("writes make no progress")
-		}
-		return nil
-	})
-}
-
 // verify stops the writes and checks that d has every acknowledged one.
 func (w *steadyWrites) verify(d *process.Daemon) {
 	w.t.Helper()
@@ -210,7 +175,6 @@ func TestLearnerFirstSurvivesAWrongPeerURL(t *testing.T) {
 }
 
 func TestLearnerFirstPromotesVotersButNoReplica(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startRolesCluster(t, 1, false, "--learner-first", "--max-learners=2", "--replace-dead-after=1m")
 	first := c.Members[0]
@@ -236,7 +200,6 @@ func TestLearnerFirstPromotesVotersButNoReplica(t *testing.T) {
 }
 
 func TestStandbyReplacesADeadVoter(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startRolesCluster(t, 3, false, "--max-learners=2", "--replace-dead-after=3s")
 	replica := joinAs(t, c, true, "--learner-role=replica")
@@ -269,7 +232,6 @@ func TestStandbyReplacesADeadVoter(t *testing.T) {
 }
 
 func TestOutagesShorterThanTheLimitRemoveNobody(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	const limit, outage = 12 * time.Second, 7 * time.Second // silence begins when a connection times out, after 5 s
 	c := startRolesCluster(t, 3, true, "--replace-dead-after="+limit.String())
@@ -302,7 +264,6 @@ func TestOutagesShorterThanTheLimitRemoveNobody(t *testing.T) {
 }
 
 func TestDifferentLearnerLimitsCannotSplitTheMembership(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := startRolesCluster(t, 1, false, "--max-learners=2")
 	first := c.Members[0]
@@ -320,27 +281,4 @@ func TestDifferentLearnerLimitsCannotSplitTheMembership(t *testing.T) {
 	awaitSeriesSum(t, "sluice_max_learners_mismatch", func(n float64) bool { return n == 0 }, first)
 	check(t, errOf(client.MemberAddAsLearner(bounded(t), []string{unused.Peer})))
 	awaitMembership(t, learner, func(votes map[string]bool) bool { return len(votes) == 3 })
-}
-
-// listVotes reads d's own member list from its peer URL, where learners serve it too.
-func listVotes(ctx context.Context, d *process.Daemon) (map[string]bool, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, d.Peer+"/members", nil)
-	if err != nil {
-		return nil, err
-	}
-	request.Close = true
-	response, err := d.HTTP().Do(request)
-	if err != nil {
-		return nil, err
-	}
-	var list []struct {
-		Name      string
-		IsLearner bool
-	}
-	err = errors.Join(json.NewDecoder(response.Body).Decode(&list), response.Body.Close())
-	votes := map[string]bool{}
-	for _, m := range list {
-		votes[m.Name] = !m.IsLearner
-	}
-	return votes, err
 }

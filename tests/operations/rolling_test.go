@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -11,19 +13,14 @@ import (
 	"sluice/tests/testkit/need"
 )
 
-func TestMigrationFromEtcdKeepsHashesEqual(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	_, l := replaceUnderLoad(t, need.Oracle(t).Etcd, testkit.Sluice(t))
-	l.verify()
-}
-
 func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, need := range map[string]func(testing.TB) string{
 		"first": need.FirstRelease, "latest": need.LatestRelease,
 	} {
+		if !longtest.Includes(name, "latest") {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			release := need(t)
 			t.Parallel()

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -15,7 +17,6 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/bench/process"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/pki"
 )
 
@@ -108,7 +109,6 @@ func (l *strictLoad) awaitRequests() (total int64) {
 
 // The steps are those of docs/security.md.
 func TestCARotationUnderLoadFailsNoRequest(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
 	var files []*secrets

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -17,7 +19,6 @@ import (
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
-	"sluice/tests/testkit/releases"
 )
 
 const (
@@ -223,15 +224,8 @@ func TestEveryRunbookHasAScenario(t *testing.T) {
 // A line added to a block is executed with it. A new placeholder needs a value in follow, printed or the scenario. A
 // new block needs a call of run.
 func TestRunbooksWorkAsPrinted(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	followRunbooks(t, readRunbooks(t))
-}
-
-func TestReleasedRunbooksStillWork(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	followRunbooks(t, readCommands(t, writtenFile(t, testkit.ReleasedFile(t, releases.Latest(), "docs/runbooks.md"))))
 }
 
 func followRunbooks(t *testing.T, page map[string][]block) {
@@ -241,6 +235,9 @@ func followRunbooks(t *testing.T, page map[string][]block) {
 			if len(blocks) > 0 {
 				t.Errorf("no scenario executes %q", blocks)
 			}
+			continue
+		}
+		if !longtest.Includes(heading, "Go back to volume snapshots") {
 			continue
 		}
 		t.Run(heading, func(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -12,45 +14,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
-
-const scrubContinuously = "--scrub-interval=1ms"
-
-// scrubbedValue is too large to share a page with other buckets, so later commits do not move it.
-var scrubbedValue = "original value" + strings.Repeat(".", 64<<10)
-
-// awaitCleanScrub waits for a pass that begins after the call, and requires that d has never seen a mismatch.
-func awaitCleanScrub(t *testing.T, d *process.Daemon) {
-	t.Helper()
-	const passes = "sluice_scrub_passes_total"
-	metrics := patiently.Metric(t, d, passes, patiently.Metric(t, d, passes, 0)[passes]+2)
-	if metrics["sluice_scrub_mismatches_total"] != 0 {
-		t.Fatalf("false alarm on %s:\n%s", d.Name, d.Log())
-	}
-}
-
-// scrubReplace overwrites text in the database of a running member, once it is there.
-func scrubReplace(t *testing.T, d *process.Daemon, old, with string) {
-	t.Helper()
-	f, err := os.OpenFile(filepath.Join(d.Dir, "member/snap/db"), os.O_RDWR, 0)
-	check(t, err)
-	defer func() { check(t, f.Close()) }()
-	check(t, errOf(pb.NewMaintenanceClient(connect(t, "", d).ActiveConnection()).Hash(bounded(t), &pb.HashRequest{})))
-	db, err := os.ReadFile(f.Name()) // Hash has flushed it
-	check(t, err)
-	if !bytes.Contains(db, []byte(old)) {
-		t.Fatalf("%q is not in the database of %s", old, d.Name)
-	}
-	for at := range db {
-		if bytes.HasPrefix(db[at:], []byte(old)) {
-			check(t, errOf(f.WriteAt([]byte(with), int64(at))))
-		}
-	}
-}
 
 func TestScrubFencesADamagedLeaderUntilAPassAgrees(t *testing.T) {
 	t.Parallel()
@@ -90,7 +56,6 @@ func TestScrubFencesADamagedLeaderUntilAPassAgrees(t *testing.T) {
 }
 
 func TestSingleMemberReportsDamageAndKeepsServing(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, testkit.Sluice(t))
 	d := c.Members[0]
@@ -130,7 +95,6 @@ func scrubHistory(t *testing.T, client *clientv3.Client, prefix string) {
 }
 
 func TestScrubRaisesNoFalseAlarmWithOtherPrograms(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, other := range map[string]func(*testing.T) string{
 		"etcd":             func(t *testing.T) string { return need.Oracle(t).Etcd },

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -5,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +15,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 const (
@@ -24,27 +24,6 @@ const (
 	stoppedMarker = `{"version": 1, "reason": "database damaged", "detail": "the file was replaced", ` +
 		`"repair": {"index": 0}}`
 )
-
-func addFlags(flag string, members ...*process.Daemon) {
-	for _, d := range members {
-		d.Extra = slices.Concat(d.Extra, []string{flag})
-	}
-}
-
-// stopAndDamage stops d and changes one letter of a value, unnoticed by its next start.
-func (c *repairCluster) stopAndDamage(d *process.Daemon) {
-	c.t.Helper()
-	check(c.t, d.Stop())
-	voidSum(c.t, d)
-	c.damage(d, changeValue)
-}
-
-// awaitWrite waits until d acknowledges a write.
-func awaitWrite(t *testing.T, d *process.Daemon) {
-	t.Helper()
-	client := connect(t, "", d)
-	eventually(t, func(ctx context.Context) error { return errOf(client.Put(ctx, "k", "v")) })
-}
 
 func TestClusterReturnsAfterEveryDatabaseFileWasReplaced(t *testing.T) {
 	t.Parallel()
@@ -71,7 +50,6 @@ func awaitQuietDatabase(t *testing.T, d *process.Daemon) {
 }
 
 func TestSoundMajorityReturnsFromItsMarkersWithoutTheDamagedMember(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t).start()
 	c.Kill()
@@ -99,7 +77,6 @@ func TestSoleVoterLiftsAPrecautionaryFence(t *testing.T) {
 }
 
 func TestInitialCheckLeadsToARepair(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t, initialCheck).start()
 	d := c.Members[2]
@@ -112,7 +89,6 @@ func TestInitialCheckLeadsToARepair(t *testing.T) {
 }
 
 func TestFencedMemberSkipsTheInitialCheckAndVotes(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t, initialCheck, "--auto-repair=false").start()
 	d := c.Members[2]
@@ -129,7 +105,6 @@ func TestFencedMemberSkipsTheInitialCheckAndVotes(t *testing.T) {
 
 // The damaged member starts first, so each of the others meets one peer, which differs.
 func TestSoundMembersOutlastADamagedPeerInTheInitialCheck(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t, initialCheck).start()
 	c.Kill()
@@ -149,7 +124,6 @@ func TestSoundMembersOutlastADamagedPeerInTheInitialCheck(t *testing.T) {
 }
 
 func TestUndecidedMemberGivesADamagedPeerNoQuorumWithoutAutoRepair(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t, initialCheck, "--auto-repair=false").start()
 	damaged, sound := c.Members[0], c.Members[1]
@@ -171,7 +145,6 @@ func TestUndecidedMemberGivesADamagedPeerNoQuorumWithoutAutoRepair(t *testing.T)
 }
 
 func TestCorruptAlarmEndsWithTheRepair(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, blamed := range []string{"the member", "an unknown member"} {
 		t.Run(blamed, func(t *testing.T) {
@@ -204,7 +177,6 @@ func TestCorruptAlarmEndsWithTheRepair(t *testing.T) {
 }
 
 func TestRepairsThatAreGivenUpAreCountedAcrossRestarts(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t)
 	addFlags("--auto-repair=false", c.Members[:2]...)
@@ -223,7 +195,6 @@ func TestRepairsThatAreGivenUpAreCountedAcrossRestarts(t *testing.T) {
 
 // This follows "One voter is dead and another is fenced" in docs/runbooks.md.
 func TestClusterWithADeadAndAFencedVoterIsRebuilt(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newRepairCluster(t, "--auto-repair=false", "--strict-reconfig-check=true").start()
 	healthy, dead, fenced := c.Members[0], c.Members[1], c.Members[2]

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -11,7 +13,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
@@ -27,7 +28,6 @@ const (
 // An etcd 3.6 leader matches heartbeat acknowledgements to reads by the request's context. If a follower used one
 // context twice, a late acknowledgement of the first request would confirm the second, and every read queued before it.
 func TestFollowersDoNotMakeADeposedOldLeaderServeAStaleRead(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	sluice := testkit.Sluice(t)
 	c := testkit.Describe(t, testkit.Spec{

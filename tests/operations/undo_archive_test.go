@@ -1,38 +1,14 @@
+//go:build long
+
 package operations
 
 import (
-	"context"
 	"fmt"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
-
-	"sluice/tests/testkit"
 )
-
-// withArchive starts a member that archives to a directory, and returns the flag that reads it.
-func withArchive(t *testing.T) (u undoTest, from string) {
-	t.Parallel()
-	dir := t.TempDir()
-	d := testkit.StartMember(t, "--archive-url="+dir, "--bcrypt-cost=4")
-	u, from = undoTest{t, d, connect(t, "", d)}, "--from="+dir
-	u.awaitArchived(from, u.put("/first", "v"))
-	return u, from
-}
-
-func (u undoTest) awaitArchived(from, revision string) {
-	u.Helper()
-	testkit.Wait{Limit: waitTimeout, Attempt: waitTimeout, Pause: 200 * time.Millisecond}.Until(u,
-		func(ctx context.Context) error {
-			out, err := exec.CommandContext(ctx, testkit.Sluice(u.T), "history", "k", from).CombinedOutput()
-			if err != nil || !strings.Contains(string(out), "and revision "+revision+" ") {
-				return fmt.Errorf("the archive does not end at revision %s: %s", revision, out)
-			}
-			return nil
-		})
-}
 
 func (u undoTest) stopArchiving() {
 	check(u, u.member.Stop())

@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -9,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -48,29 +49,12 @@ func (r usageReport) stored() (text string) {
 	return text
 }
 
-// runSluice runs a subcommand, and returns its output or an error with its message.
-func runSluice(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	out, err := exec.CommandContext(bounded(t), testkit.Sluice(t), args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, exit.Stderr)
-	}
-	return string(out), err
-}
-
 func usageOf(t *testing.T, args ...string) (report usageReport) {
 	t.Helper()
 	out, err := runSluice(t, append([]string{"usage", "-o", "json"}, args...)...)
 	check(t, err)
 	check(t, json.Unmarshal([]byte(out), &report))
 	return report
-}
-
-func wantSluiceError(t *testing.T, words string, args ...string) {
-	t.Helper()
-	if out, err := runSluice(t, args...); err == nil || !strings.Contains(err.Error(), words) || out != "" {
-		t.Errorf("sluice %q printed %q and %v, want an error with %q", args, out, err, words)
-	}
 }
 
 // hostilePrefix would clear a terminal.

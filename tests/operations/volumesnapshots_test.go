@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operations
 
 import (
@@ -17,7 +19,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 func volumesOf(d *process.Daemon) []string {
@@ -92,7 +93,6 @@ func goBackToVolumeSnapshots(t *testing.T, o *operator) {
 }
 
 func TestMemberFromALaterVolumeSnapshotServesNothing(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, election := range []bool{true, false} {
 		t.Run(fmt.Sprint("election=", election), func(t *testing.T) {

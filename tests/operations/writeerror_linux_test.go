@@ -1,3 +1,5 @@
+//go:build long
+
 package operations
 
 import (
@@ -9,12 +11,10 @@ import (
 
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/external"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 func TestFirstFailedWriteToTheLogStopsTheMember(t *testing.T) {
-	longtest.Only(t)
 	external.Need(t)
 	t.Parallel()
 	strace, err := exec.LookPath("strace")

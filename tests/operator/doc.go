@@ -24,8 +24,8 @@
 // seeds serve over S3. It is unreachable while it is renamed. The second writer has other peer URLs than the cluster
 // that it copies. A clock changes only at a restart. A full volume needs permission to mount.
 //
-//	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 1000 -seeds 100 -parallel 6 -timeout 1h
-//	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 17 -seeds 1 -v -logs /tmp/members
+//	go test -tags long ./tests/operator -seed 1000 -seeds 100 -parallel 6 -timeout 1h
+//	go test -tags long ./tests/operator -seed 17 -seeds 1 -v -logs /tmp/members
 //
 // A seed fixes the plan, but not the timing. SLUICE_PROGRAM selects another release.
 package operator

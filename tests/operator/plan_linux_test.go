@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package operator
 
 import (
@@ -14,7 +16,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 20, "the number of seeds")
+	seeds     = flag.Uint64("seeds", longtest.Pick[uint64](4, 20), "the number of seeds")
 	logs      = flag.String("logs", "", "a directory for the members' logs of failed runs")
 )
 
@@ -174,7 +176,6 @@ func TestHundredSeedsHaveEveryProcedureSlipAndSignal(t *testing.T) {
 }
 
 func TestOperatorCanActOnTheSignals(t *testing.T) {
-	longtest.Only(t)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

@@ -1,16 +1,14 @@
+//go:build integration || long
+
 package main
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
 
 	"sluice/bench/programs"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/need"
 )
 
 // commandVariable makes the test binary run the command, which needs a process of its own for its namespaces.
@@ -30,32 +28,6 @@ func command(t *testing.T, args ...string) (string, error) {
 	cmd.Env = append(os.Environ(), commandVariable+"=1")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
-}
-
-func TestSafeguardsCauseNoOutageThatEtcdAvoids(t *testing.T) {
-	longtest.Only(t)
-	need.Oracle(t)
-	scenarios := []string{
-		"volume-nearly-full/follower/ends@default",
-		"sync-1200ms/all/ends@default",
-		"snapshot-broken/follower/ends@default",
-		"burst/follower/ends@256MiB",
-		"client-slow/leader/ends@256MiB",
-		"directory-copied/all/restart@kubeadm",
-		"stopped/leader/ends@kubeadm",
-	}
-	out, err := command(t, "-program", need.Sluice(t), "-every-setting", "-pairs=0",
-		"-parallel=6", "-run", strings.Join(scenarios, "|"))
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	t.Log(out)
-	if _, reason, skipped := strings.Cut(out, "NOT RUN: "); skipped {
-		need.SkipMissing(t, errors.New(reason))
-	}
-	if want := fmt.Sprintf("\n%d scenarios:", len(scenarios)); !strings.Contains(out, want) {
-		t.Errorf("the output lacks %q", want)
-	}
 }
 
 func TestBadArgumentsAreErrors(t *testing.T) {

@@ -128,7 +128,7 @@ func TestOnlyTheHelpersSkipTests(t *testing.T) {
 			s, ok := node.(*ast.SelectorExpr)
 			if ok && slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, s.Sel.Name) &&
 				types.ExprString(s.X) != "zap" {
-				t.Errorf("%s: use need.SkipMissing, which fails in CI, longtest.Only or optional.Tests",
+				t.Errorf("%s: use need.SkipMissing, which fails in CI, a build tag or optional.Tests",
 					fset.Position(s.Pos()))
 			}
 		}

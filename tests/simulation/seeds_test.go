@@ -72,7 +72,7 @@ func chosenSeeds(t *testing.T) iter.Seq[uint64] {
 	case *seedFlag != 0:
 		return slices.Values(slices.Repeat([]uint64{*seedFlag}, *timesFlag))
 	}
-	if longtest.Enabled() {
+	if longtest.Integration() {
 		return slices.Values([]uint64{48, 1, 2, 3, 4, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 392393292419})
 	}
 	return slices.Values([]uint64{5, 6})

@@ -1,7 +1,7 @@
 // Package soak runs three members with the checklist of docs/production.md for hours, on Linux:
 //
 //	source .ci/tools
-//	go test ./tests/soak -v -soak 2h -timeout 3h -artifacts -outputdir /tmp
+//	go test -tags long ./tests/soak -v -soak 2h -timeout 3h -artifacts -outputdir /tmp
 //
 // The run is divided into windows, each with one fault. In each, tests/testkit/traffic checks linearizability, watches and
 // leases. Between them, every member must have the same hash and a ledger of long-lived keys. One watch spans the whole

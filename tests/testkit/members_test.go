@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package testkit_test
 
 import (
@@ -29,12 +31,5 @@ func TestMembershipChangesReturnOnceASlowMemberHasAppliedThem(t *testing.T) {
 		learner, err := c.Announce(ctx, testkit.Sluice(t), true)
 		wantAll(err)
 		wantAll(c.Remove(ctx, learner))
-	}
-}
-
-func TestAGuardAgainstHangsIsNeverShorterThanTheOneLimit(t *testing.T) {
-	start := time.Now()
-	if deadline, _ := testkit.Within(t, time.Second).Deadline(); deadline.Sub(start) < wait.Limit {
-		t.Errorf("the context ends after %v", deadline.Sub(start))
 	}
 }

@@ -28,7 +28,7 @@ var (
 // Transport returns the value of -transport, which is empty by default.
 func Transport() string { return *transport }
 
-// Sluice returns the path of this tree's program. In the default form, it skips the test.
+// Sluice returns the path of this tree's program.
 //
 // With one of the kit's flags, it is a script that adds the matching flags and then executes the program. The flags
 // therefore follow the program: they reach members that join, restart, replace their flags or switch from etcd, and

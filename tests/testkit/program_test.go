@@ -1,10 +1,11 @@
+//go:build integration || long
+
 package testkit_test
 
 import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"flag"
 	"io"
 	"os/exec"
 	"testing"
@@ -15,18 +16,8 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/mailboxes"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
-
-// TestMain runs this package as if the command line had both flags.
-func TestMain(m *testing.M) {
-	flag.Parse()
-	if err := flag.CommandLine.Parse([]string{"-tiny", "-transport=grpc-go"}); err != nil {
-		panic(err)
-	}
-	testkit.Main(m)
-}
 
 // settings asks a running member for the values in effect.
 func settings(t *testing.T, d *process.Daemon) map[string]string {
@@ -131,7 +122,6 @@ func TestFlagsFollowTheProgramInAMixedCluster(t *testing.T) {
 
 // The first release has no --transport, and would refuse to start with it.
 func TestFlagsDoNotReachAnOlderRelease(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	d := testkit.Member(t, need.FirstRelease(t), profiling)
 	testkit.Start(t, d)

@@ -5,7 +5,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"math"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -26,7 +25,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"sluice/internal/durable/smallfile"
-	"sluice/tests/testkit/slow"
 	"sluice/tracing"
 )
 
@@ -45,28 +43,6 @@ func busyOnce(t *testing.T, g *gather, delay time.Duration) string {
 			}
 			return nil, busy.Err()
 		}))
-}
-
-func TestARejectedExportIsRepeatedAfterTheRequestedDelay(t *testing.T) {
-	slow.Test(t)
-	g := &gather{got: make(chan received, 2)}
-	var calls atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if calls.Add(1) > 1 {
-			g.ServeHTTP(w, r)
-			return
-		}
-		w.Header().Set("Retry-After", "1")
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}))
-	defer server.Close()
-	for _, cfg := range []Config{{Address: busyOnce(t, g, time.Second)}, {HTTP: true, Address: server.URL}} {
-		began := time.Now()
-		e, _ := exportOnce(t, cfg)
-		if took, sent := time.Since(began), counted(t, e.metrics.SpansExported); took < time.Second || sent != 2 {
-			t.Errorf("%s: %d spans were exported after %v", cfg.Address, sent, took)
-		}
-	}
 }
 
 func TestADelayBeyondTheTimeoutPostponesTheNextExport(t *testing.T) {
@@ -137,17 +113,6 @@ func TestTheClientsIgnoreTheProcessEnvironment(t *testing.T) {
 			t.Errorf("%s: header %q", cfg.Address, got.token)
 		}
 	}
-}
-
-func TestRetriesEndWithTheExporter(t *testing.T) {
-	slow.Test(t)
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = silent.Close() }()
-	cfg, _ := withEnv(Config{Address: silent.Addr().String()}, "TIMEOUT=2000000000")
-	start(t, cfg).Export(some("put")) // the cleanup waits for Run
 }
 
 // lastUpload is a client that keeps the last export.

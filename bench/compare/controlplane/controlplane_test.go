@@ -6,34 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/launch"
 	"sluice/bench/programs"
 	"sluice/bench/report/term"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/need"
 )
 
 func TestMain(m *testing.M) {
 	code := m.Run()
 	programs.CleanUp()
 	os.Exit(code)
-}
-
-// A run ends without an error only if its deployments were scheduled, started and replaced.
-func TestControlPlaneRollsOutDeployments(t *testing.T) {
-	longtest.Only(t)
-	if err := findKubernetes(kubernetesDir()); err != nil {
-		need.SkipMissing(t, err)
-	}
-	sluice := launch.Config{Program: need.Sluice(t), Count: 3}
-	r, err := measure(t.Context(), sluice, controlPlane(kubernetesDir(), 3*time.Second), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The config maps alone make 119 revisions, and the pods' status and events 55.
-	if r.revisions < 174 || r.requests < 174 || r.cpu <= 0 || r.peak < r.anonymous || r.anonymous <= 0 {
-		t.Errorf("implausible result %+v", r)
-	}
 }
 
 func TestReportFailsIfTheWorkloadMispredictsARatio(t *testing.T) {

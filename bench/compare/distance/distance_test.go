@@ -1,3 +1,5 @@
+//go:build long
+
 package distance
 
 import (
@@ -8,7 +10,6 @@ import (
 	"sluice/bench/compare"
 	"sluice/bench/launch"
 	"sluice/bench/programs"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -20,7 +21,6 @@ func TestMain(m *testing.M) {
 
 // No call can be faster than the links, so a lower figure would time something else.
 func TestEveryFigureOfRegionsIncludesTheLinks(t *testing.T) {
-	longtest.Only(t)
 	regions := scenarios[0]
 	figures, err := regions.run(t.Context(), launch.Config{Program: need.Sluice(t), Count: 3})
 	if err != nil {

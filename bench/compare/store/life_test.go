@@ -1,3 +1,5 @@
+//go:build long
+
 package store
 
 import (
@@ -9,12 +11,10 @@ import (
 
 	"sluice/bench/command/host"
 	"sluice/bench/programs"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
 func TestATinyStoreLivesThroughEveryStep(t *testing.T) {
-	longtest.Only(t)
 	need.Oracle(t)
 	need.Sluice(t)
 	t.Cleanup(programs.CleanUp)

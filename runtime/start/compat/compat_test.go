@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package compat
 
 import (
@@ -13,8 +15,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/stages/apply/members"
-	"sluice/stages/replicate/peer/ask"
 	"sluice/tests/testkit/external"
 )
 
@@ -91,33 +91,5 @@ func TestReadWaitsForTheDatabaseLock(t *testing.T) {
 	time.AfterFunc(50*time.Millisecond, func() { _ = f.Close() })
 	if d, err := Read(t.Context(), p, zap.NewNop()); d == nil || d.Verdict() == nil {
 		t.Fatalf("no refusal after the lock was released: %v", err)
-	}
-}
-
-type peer struct {
-	server  string
-	cluster uint64
-	err     error
-}
-
-func (p peer) Version(context.Context, []string) (server, cluster string, err error) {
-	return p.server, "3.5.0", p.err
-}
-
-func (p peer) Cluster(context.Context, []string) (uint64, []ask.Member, error) {
-	return p.cluster, nil, p.err
-}
-
-func TestOnlyOldPeersOfTheSameClusterAreRefused(t *testing.T) {
-	for p, refused := range map[peer]bool{
-		{server: "3.4.23", cluster: 1}: true,
-		{server: "3.5.16", cluster: 1}: true,
-		{server: "3.5.16", cluster: 2}: false,
-		{server: "3.6.0", cluster: 1}:  false,
-		{err: errors.New("down")}:      false,
-	} {
-		if err := checkPeers(t.Context(), p, 1, []members.Member{{ID: 2}}); errors.Is(err, ErrOldPeer) != refused {
-			t.Errorf("%+v: %v", p, err)
-		}
 	}
 }

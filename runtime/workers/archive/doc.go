@@ -56,6 +56,6 @@
 //
 // A seed fixes the faults of the store, the clocks and the cluster, but not the order of goroutines:
 //
-//	go test ./runtime/workers/archive -run RestoresWhatItClaims -seeds 10000 -timeout 1h
-//	go test ./runtime/workers/archive -run RestoresWhatItClaims -seed 17 -seeds 1 -narrate
+//	go test -tags long ./runtime/workers/archive -run RestoresWhatItClaims -seeds 10000 -timeout 1h
+//	go test -tags long ./runtime/workers/archive -run RestoresWhatItClaims -seed 17 -seeds 1 -narrate
 package archive

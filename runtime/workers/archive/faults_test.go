@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/replay"
 	"sluice/runtime/offline/archive/store"
-	"sluice/tests/testkit/slow"
 )
 
 // observed is a reader's store that records its listings and can spoil downloads.
@@ -118,31 +116,6 @@ func TestVerifyPassesWhileTheClusterPrunes(t *testing.T) {
 	})
 }
 
-func TestLastingFailuresBesideAWorkingLogAreReported(t *testing.T) {
-	slow.Test(t)
-	for want, fails := range map[string]func(op, name string) bool{
-		"cannot upload a base":     func(op, name string) bool { return op == "put" && strings.Contains(name, "/part/") },
-		"cannot prune":             func(op, _ string) bool { return op == "delete" },
-		"cannot check the archive": func(op, _ string) bool { return op == "list" },
-	} {
-		t.Run(want, func(t *testing.T) {
-			withRig(t, Options{Keep: 20 * time.Second}, nil, func(t *testing.T, r *rig) {
-				r.store.set(func(op, name string) error { return map[bool]error{true: errStore}[fails(op, name)] })
-				r.write(70)
-				if s := r.status(); !strings.Contains(s.Problem, want) || s.Lag != 0 ||
-					(s.BaseError != "") != (want == "cannot upload a base") {
-					t.Errorf("status %+v", s)
-				}
-				r.store.set(nil)
-				r.write(40)
-				if r.status().Problem != "" {
-					t.Errorf("after the fault: %+v", r.status())
-				}
-			})
-		})
-	}
-}
-
 func TestLostPartsOfAnIdleClusterAreListedAndReplaced(t *testing.T) {
 	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
 		revision := r.write(1)
@@ -195,71 +168,12 @@ func TestVanishedDirectoryIsNotCreatedAgain(t *testing.T) {
 	})
 }
 
-func TestVeryLargeEntryDoesNotBreakTheChain(t *testing.T) {
-	slow.Test(t)
-	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
-		r.put(segmentBytesMax + 1<<20)
-		for range 9 {
-			r.put(10)
-		}
-		r.write(2)
-		if got := r.sound(1)[0]; got.Bases != 1 {
-			t.Errorf("range %+v", got)
-		}
-	})
-}
-
 func TestIntervalSpacesTheUploads(t *testing.T) {
 	withRig(t, Options{Interval: 10 * time.Second}, nil, func(t *testing.T, r *rig) {
 		r.write(30)
 		if n := len(r.objects(format.LogDir)); n < 6 || n > 7 {
 			t.Errorf("%d segments in a minute", n)
 		}
-	})
-}
-
-func TestOnePassPrunesOnlyAFewBases(t *testing.T) {
-	slow.Test(t)
-	withRig(t, Options{Keep: time.Hour}, nil, func(t *testing.T, r *rig) {
-		for range 2 * prunedBasesMax {
-			r.requestBase()
-		}
-		var deleted atomic.Int32
-		r.store.set(func(op, name string) error {
-			if op == "delete" && strings.Contains(name, "/base/") {
-				deleted.Add(1)
-			}
-			return nil
-		})
-		for deleted.Load() == 0 {
-			time.Sleep(10 * time.Second)
-		}
-		first := deleted.Load()
-		time.Sleep(2 * surveyInterval)
-		if first != prunedBasesMax || deleted.Load() != 2*prunedBasesMax {
-			t.Errorf("deleted %d bases at first, and %d in all", first, deleted.Load())
-		}
-	})
-}
-
-func TestPartsWithoutABaseAreDeletedOnlyAfterADay(t *testing.T) {
-	slow.Test(t)
-	withRig(t, Options{Keep: time.Minute}, nil, func(t *testing.T, r *rig) {
-		r.store.set(func(_, name string) error {
-			if strings.HasSuffix(name, format.IdleDir) && r.status().Index != 0 {
-				return errStore // a day of idle records would take many syncs
-			}
-			return nil
-		})
-		orphan := filepath.Join(filepath.Dir(r.objects(format.PartDir)[0]), format.PartName(format.UploadID(time.Time{}, 0), 0))
-		must(t, os.WriteFile(orphan, nil, 0o600))
-		time.Sleep(abandonedAfter - time.Hour)
-		_, early := os.Stat(orphan)
-		time.Sleep(3 * time.Hour)
-		if _, late := os.Stat(orphan); early != nil || late == nil {
-			t.Errorf("before a day: %v; after it: %v", early, late)
-		}
-		r.sound(1)
 	})
 }
 

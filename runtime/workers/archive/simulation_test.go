@@ -19,8 +19,6 @@ import (
 
 	"sluice/runtime/offline/archive/format"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/slow"
 )
 
 var (
@@ -65,38 +63,6 @@ type scheduled struct {
 
 // tally counts what the seeds have exercised.
 type tally struct{ met, refused, deleted, healthy, named, demanded, assumed atomic.Int64 }
-
-// TestArchiveRestoresWhatItClaims checks the properties in simulation_checks_test.go under generated faults.
-func TestArchiveRestoresWhatItClaims(t *testing.T) {
-	slow.Test(t)
-	count := *seeds
-	if count == 0 {
-		count = longtest.Pick(30, 200)
-	}
-	var keys []*age.X25519Identity
-	for range 2 {
-		key, err := age.GenerateX25519Identity()
-		must(t, err)
-		keys = append(keys, key)
-	}
-	var total tally
-	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			inWorld(t, uint64(seed), func(w *world) {
-				w.keys, w.tally = keys, &total
-				w.run()
-			})
-		})
-	}
-	t.Logf("times met %d, refused %d; deletions checked %d; claims of health checked %d",
-		total.met.Load(), total.refused.Load(), total.deleted.Load(), total.healthy.Load())
-	t.Logf("named points tried %d; targets that had to be met %d; restores that relied on a stop %d",
-		total.named.Load(), total.demanded.Load(), total.assumed.Load())
-	if count >= 30 && (total.met.Load() <= 2*total.refused.Load() || total.deleted.Load() == 0 ||
-		total.demanded.Load() < int64(count)) {
-		t.Error("many times are refused, nothing is pruned, or few runs lose nothing")
-	}
-}
 
 func pick[T any](random *rand.Rand, values ...T) T { return values[random.IntN(len(values))] }
 

@@ -8,39 +8,12 @@ import (
 
 	"sluice/runtime/offline/archive/format"
 	"sluice/runtime/offline/archive/replay"
-	"sluice/tests/testkit/slow"
 )
 
 // moment writes once, and returns a target that lies between that write and the next, with its revision.
 func (r *rig) moment() (replay.Target, int64) {
 	revision := r.write(1)
 	return replay.Target{Time: time.Now().Add(-time.Second)}, revision
-}
-
-func TestBriefStepOfTheClockChangesNoRestore(t *testing.T) {
-	slow.Test(t)
-	for _, step := range []time.Duration{time.Hour, year, -10 * time.Minute, -30 * year} {
-		t.Run(step.String(), func(t *testing.T) {
-			withRig(t, Options{Keep: time.Hour}, nil, func(t *testing.T, r *rig) {
-				time.Sleep(settleAfter)
-				before, revisionBefore := r.moment()
-				r.write(1)
-				r.clockError.Store(int64(step))
-				during, revisionDuring := r.moment()
-				r.write(1)
-				r.clockError.Store(0)
-				r.write(1)
-				after, revisionAfter := r.moment()
-				r.write(1)
-				r.restores(before, revisionBefore)
-				r.refuses(during, "cannot tell", fmt.Sprintf("revision %d ", revisionDuring+1))
-				r.restores(after, revisionAfter)
-				if got := r.sound(1)[0]; got.Bases != 1 || got.First.Revision != 2 {
-					t.Errorf("the step has caused a base or a pruning: %+v", got)
-				}
-			})
-		})
-	}
 }
 
 func TestTimeThatIsKnownWithinTheToleranceIsMet(t *testing.T) {
@@ -64,23 +37,6 @@ func TestTimeThatIsKnownWithinTheToleranceIsMet(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestTimeThatOccursTwiceIsRefused(t *testing.T) {
-	slow.Test(t)
-	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
-		time.Sleep(settleAfter)
-		early, revision := r.moment()
-		r.write(1)
-		time.Sleep(2 * time.Hour)
-		twice, _ := r.moment()
-		r.write(3)
-		r.clockError.Store(int64(-time.Hour))
-		time.Sleep(settleAfter + time.Minute)
-		r.write(2)
-		r.restores(early, revision)
-		r.refuses(twice, "out of order", "--to-revision")
-	})
 }
 
 func TestClockThatStartsBehindTheArchiveDatesNothing(t *testing.T) {

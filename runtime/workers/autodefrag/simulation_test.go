@@ -7,8 +7,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"sluice/tests/testkit/slow"
 )
 
 const simulationStep = 250 * time.Millisecond
@@ -239,15 +237,6 @@ func (s *simulation) story() error {
 		s.failf("an emptied store has the alarms %v, and raised %d more", s.alarms, s.raised-raised)
 	}
 	return s.err
-}
-
-func TestSimulatedClustersTakeTurnsAndRecover(t *testing.T) {
-	slow.Test(t)
-	for seed := range uint64(100) {
-		if err := newSimulation(seed).story(); err != nil {
-			t.Errorf("seed %d: %v", seed, err)
-		}
-	}
 }
 
 func TestSimulationFindsMembersThatTrustCachedStatuses(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package status
 
 import (
@@ -13,7 +15,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 	"sluice/tests/testkit/wait"
@@ -32,7 +33,6 @@ func besideRelease(t *testing.T, release string) *process.Cluster {
 }
 
 func TestHealthyClusterWithAnOlderMemberHasNoFinding(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for _, release := range need.Releases(t) {
 		c := besideRelease(t, release)
@@ -43,7 +43,6 @@ func TestHealthyClusterWithAnOlderMemberHasNoFinding(t *testing.T) {
 }
 
 func TestMembersAndCommandsOfTheLatestReleaseShareTheFindings(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	release := need.LatestRelease(t)
 	c := besideRelease(t, release)

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package status
 
 import (
@@ -15,14 +17,12 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
 
 func startEtcd(t *testing.T, flags ...string) *process.Cluster {
 	t.Helper()
-	longtest.Only(t)
 	t.Parallel()
 	etcd := need.Oracle(t).Etcd
 	c := newCluster(t, []string{etcd, etcd, etcd}, flags...)
@@ -69,7 +69,6 @@ func TestStatusOfEtcdNeedsRootAndNoGateway(t *testing.T) {
 }
 
 func TestAdvertisedURLOfAnotherMemberIsNotTakenForIt(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	etcd := need.Oracle(t).Etcd
 	c := newCluster(t, []string{etcd, etcd, etcd})
@@ -142,7 +141,6 @@ func TestComparisonOfAnIdleClusterAgreesAfterACompactionAndARestart(t *testing.T
 }
 
 func TestComparisonOfAnEmptiedStoreAgreesDuringASlowCompaction(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	for name, compactAt := range map[string]int64{"before the deletion": 21, "at the deletion": 22} {
 		t.Run(name, func(t *testing.T) {
@@ -170,7 +168,6 @@ func TestComparisonOfAnEmptiedStoreAgreesDuringASlowCompaction(t *testing.T) {
 }
 
 func TestComparisonUnderWritesAndCompactionsFindsNoDifference(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, []string{testkit.Sluice(t), need.Oracle(t).Etcd, testkit.Sluice(t)})
 	must(t, c.Start(t.Context()))
@@ -198,7 +195,6 @@ func TestComparisonUnderWritesAndCompactionsFindsNoDifference(t *testing.T) {
 }
 
 func TestQuotaOfAnOlderEtcdIsReadFromItsMetrics(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, []string{need.Older(t, "3.4").Etcd}, "--quota-backend-bytes=50331648")
 	must(t, c.Start(t.Context()))
@@ -206,7 +202,6 @@ func TestQuotaOfAnOlderEtcdIsReadFromItsMetrics(t *testing.T) {
 }
 
 func TestEtcdMembersOfAMixedClusterKeepTheirStateAndDatabase(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	etcd := need.Oracle(t).Etcd
 	c := newCluster(t, []string{testkit.Sluice(t), etcd, etcd}, "--bcrypt-cost=4")

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package status
 
 import (
@@ -15,13 +17,10 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 	"sluice/tests/testkit/wait"
 )
-
-func TestMain(m *testing.M) { testkit.Main(m) }
 
 var must = testkit.Check
 
@@ -120,7 +119,6 @@ func TestAFullDatabaseIsExplainedAndItsCommandsEndTheAlarm(t *testing.T) {
 }
 
 func TestACorruptAlarmNamesItsMember(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, three(t))
 	must(t, c.Start(t.Context()))
@@ -166,7 +164,6 @@ func TestMissingMembersAreExplained(t *testing.T) {
 }
 
 func TestARejectedCertificateIsNamed(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, three(t))
 	c.SecurePeers()
@@ -177,7 +174,6 @@ func TestARejectedCertificateIsNamed(t *testing.T) {
 }
 
 func TestEtcdAndOlderMembersAreShown(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, []string{testkit.Sluice(t), need.Releases(t)[1], need.Oracle(t).Etcd})
 	current, older, etcd := c.Members[0], c.Members[1], c.Members[2]
@@ -194,7 +190,6 @@ func TestEtcdAndOlderMembersAreShown(t *testing.T) {
 }
 
 func TestStatusNeedsRootWithAuthentication(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	c := newCluster(t, three(t), "--bcrypt-cost=4")
 	must(t, c.Start(t.Context()))

@@ -10,8 +10,6 @@ import (
 	"sluice/internal/condition"
 	"sluice/server/admin"
 	"sluice/server/diagnosis/report"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/wait"
 )
 
 // view is what a member of the cluster c1 says. instances lists the processes of its members 1 and 2.
@@ -83,19 +81,6 @@ func TestAMembersOwnEndpointAddsItsKeyNames(t *testing.T) {
 	}
 	code, out := run(t.Context(), "--endpoint", told("1", "Damage.")+","+told("2", "Damage. Key k."))
 	if code != 1 || strings.Count(out, "Damage.") != 1 || !strings.Contains(out, "PROBLEM: Damage. Key k.") {
-		t.Errorf("exit status %d: %s", code, out)
-	}
-}
-
-func TestAHungEndpointDoesNotDelayTheReportOfAFault(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	hung := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	c := view("1", "a", "b")
-	c.Cluster.Members[1] = report.Member{ID: "2", Name: "m2", Reach: report.Silent}
-	code, out := run(wait.Context(t), "--timeout=1h", "--endpoint", hung+","+reporter(t, func() admin.Cluster { return c }))
-	out = strings.ReplaceAll(out, "\n  ", " ")
-	if code != 1 || !strings.Contains(out, errTooLate.Error()) {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }

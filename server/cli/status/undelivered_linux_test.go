@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package status
 
 import (
@@ -15,7 +17,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/pki"
 )
 
@@ -63,7 +64,6 @@ func (c lossyClient) loseResponses(t *testing.T) {
 }
 
 func TestResponsesThatDoNotReachTheirClientsAreReported(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	d := testkit.StartMember(t)
 	first := connectFrom(t, "127.0.0.2", d.Client, insecure.NewCredentials())
@@ -80,7 +80,6 @@ func TestResponsesThatDoNotReachTheirClientsAreReported(t *testing.T) {
 }
 
 func TestClientWithoutResponsesIsNamedByItsCertificate(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	ca, d := pki.NewCA(t, "ca"), testkit.Member(t, testkit.Sluice(t))
 	url := strings.Replace(d.Client, "http:", "https:", 1)
@@ -91,7 +90,6 @@ func TestClientWithoutResponsesIsNamedByItsCertificate(t *testing.T) {
 }
 
 func TestSlowReaderIsNoFinding(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	d := testkit.StartMember(t)
 	_, err := testkit.Connect(t, d).Put(t.Context(), "big", strings.Repeat("v", 1<<20))

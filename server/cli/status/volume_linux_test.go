@@ -1,15 +1,14 @@
+//go:build integration || long
+
 package status
 
 import (
 	"fmt"
 	"syscall"
 	"testing"
-
-	"sluice/tests/testkit/longtest"
 )
 
 func TestALowVolumeIsAFinding(t *testing.T) {
-	longtest.Only(t)
 	t.Parallel()
 	var volume syscall.Statfs_t
 	must(t, syscall.Statfs(t.TempDir(), &volume))

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package top
 
 import (
@@ -14,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
@@ -100,7 +101,6 @@ func (s *session) awaitNormalScreen() {
 }
 
 func TestRefreshingCommandsFitAndRestoreTheTerminal(t *testing.T) {
-	longtest.Only(t)
 	d := testkit.StartMember(t)
 	client := testkit.Connect(t, d)
 	go func() {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package tune
 
 import (
@@ -10,7 +12,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
 
@@ -94,7 +95,6 @@ func TestSavedValuesSurviveACrashOfAllMembers(t *testing.T) {
 }
 
 func TestEtcdAndOlderReleasesStartOnADirectoryWithSavedValues(t *testing.T) {
-	longtest.Only(t)
 	c := startCluster(t, testkit.Sluice(t))
 	d := c.Members[0]
 	mustRun(t, "--data-dir", d.Dir, "--save", "mailbox-apply=3")

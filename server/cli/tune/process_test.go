@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package tune
 
 import (
@@ -13,11 +15,8 @@ import (
 	"sluice/server/diagnosis/report"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/need"
 )
-
-func TestMain(m *testing.M) { testkit.Main(m) }
 
 func startCluster(t *testing.T, programs ...string) *process.Cluster {
 	t.Helper()
@@ -127,7 +126,6 @@ func TestAdviceCanBeFollowedOnALocalCluster(t *testing.T) {
 }
 
 func TestEtcdAndOlderMembersDoNotBreakTheAdvice(t *testing.T) {
-	longtest.Only(t)
 	c := startCluster(t, testkit.Sluice(t), need.FirstRelease(t), need.Oracle(t).Etcd)
 	first := c.Members[0]
 	code, out := run(t, "--cluster", "--endpoint", first.Client, "flight-bytes=1")

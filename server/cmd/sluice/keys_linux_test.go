@@ -1,11 +1,10 @@
+//go:build long
+
 package main
 
 import (
-	"os"
-	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jsonkeys"
 	"sluice/tests/testkit/longtest"
@@ -13,7 +12,6 @@ import (
 )
 
 func TestJSONKeepsTheKeysOfTheLatestRelease(t *testing.T) {
-	longtest.Only(t)
 	longtest.OnlyWithoutRace(t) // the programs are built without it
 	release, current, etcdctl := need.LatestRelease(t), testkit.Sluice(t), need.Oracle(t).Etcdctl
 	for _, in := range []state{idle, stopped, empty} {
@@ -30,25 +28,6 @@ func TestJSONKeepsTheKeysOfTheLatestRelease(t *testing.T) {
 			}
 		})
 	}
-}
-
-// resultType names the Go type of a JSON output whose keys depend on what happens during the run.
-type resultType string
-
-const (
-	statusResult resultType = "status"
-	stagesResult resultType = "stages"
-	sweepResult  resultType = "sweep"
-)
-
-func (r resultType) keys(t *testing.T) []string {
-	t.Helper()
-	if r == statusResult {
-		return jsonkeys.OfType[report.Cluster]()
-	}
-	text, err := os.ReadFile("../../../bench/command/measure/testdata/" + string(r) + ".keys")
-	testkit.Check(t, err)
-	return strings.Fields(string(text))
 }
 
 // checkKeys requires every key of want: in the output, or else in the type that it encodes.

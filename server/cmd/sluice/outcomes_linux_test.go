@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package main
 
 import (
@@ -7,12 +9,9 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -25,21 +24,6 @@ import (
 )
 
 var inNamespace = flag.String("in-namespace", "", "internal: the job of a child of TestScriptsDoWhatTheyDid, in JSON")
-
-// job is the work of one network namespace.
-type job struct {
-	Program, Etcdctl string
-	State            state
-	OnlyJSON         bool   // leaves out the scripts that print none
-	Results          string // a file
-}
-
-// outcome is what a script has done.
-type outcome struct {
-	Summary  string // in the form of script.want
-	JSONKeys []string
-	Output   string
-}
 
 // The default form leaves out the long scripts.
 func TestScriptsDoWhatTheyDid(t *testing.T) {
@@ -67,32 +51,6 @@ func TestScriptsDoWhatTheyDid(t *testing.T) {
 
 func (s script) printsJSON() bool {
 	return strings.Contains(s.run, "json") && !strings.Contains(s.run, ".json")
-}
-
-// run returns the outcomes by row. It creates a network namespace, in which the default port belongs to the test.
-func (j job) run(t *testing.T) (outcomes map[int]outcome) {
-	j.Results = filepath.Join(t.TempDir(), "results")
-	text, err := json.Marshal(j)
-	testkit.Check(t, err)
-	var out strings.Builder
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestScriptsDoWhatTheyDid$",
-		"-test.timeout=10m", "-in-namespace="+string(text))
-	cmd.Stdout, cmd.Stderr = &out, &out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
-	if os.Geteuid() != 0 {
-		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}}
-	}
-	if err := cmd.Start(); err != nil {
-		need.SkipMissing(t, fmt.Errorf("create a network namespace: %w", err))
-	}
-	errRun := cmd.Wait()
-	text, errRead := os.ReadFile(j.Results)
-	if err := errors.Join(errRun, errRead, json.Unmarshal(text, &outcomes)); err != nil {
-		t.Fatalf("%s: %v\n%s", j.Program, err, &out)
-	}
-	return outcomes
 }
 
 func runJob(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package main
 
 import (
@@ -10,8 +12,6 @@ import (
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )
-
-func TestMain(m *testing.M) { testkit.Main(m) }
 
 // execute returns a program's exit status and output.
 func execute(t *testing.T, program string, args ...string) (code int, stdout, stderr string) {

@@ -3,7 +3,6 @@ package adminsocket
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -13,8 +12,6 @@ import (
 	"testing"
 
 	"sluice/internal/datadir"
-	"sluice/tests/testkit/external"
-	"sluice/tests/testkit/need"
 )
 
 func check(t *testing.T, err error) {
@@ -143,20 +140,6 @@ func TestExplicitPathReplacesOnlyStaleSockets(t *testing.T) {
 		}
 	}
 	expectMode(t, "file", 0o600)
-}
-
-func TestDialRefusesSocketOfAnotherUser(t *testing.T) {
-	external.Need(t)
-	data := shortDir(t)
-	l, err := listenUnder(t.Context(), data, []string{shortDir(t)})
-	check(t, err)
-	defer func() { check(t, l.Close()) }()
-	if err := os.Chown(l.Addr().String(), os.Geteuid()+1, -1); err != nil {
-		need.SkipMissing(t, fmt.Errorf("changing the owner needs root: %w", err))
-	}
-	if _, err := Dial(t.Context(), data); err == nil || !strings.Contains(err.Error(), "different users") {
-		t.Errorf("got %v, want a refusal", err)
-	}
 }
 
 func dataDirWithMember(t *testing.T) string {

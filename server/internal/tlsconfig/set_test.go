@@ -15,7 +15,6 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/tests/testkit/pki"
-	"sluice/tests/testkit/slow"
 )
 
 func check(t *testing.T, err error) {
@@ -83,29 +82,6 @@ func TestBadFileLeavesLastGoodVersionAndWarnsOnce(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestCertificateIsUsedOnceItBecomesValid(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	ca, set := pki.NewCA(t, "ca"), new(Set)
-	o := newFiles(t, ca, ca.Issue(t, "old"))
-	cfg, err := set.Server(o)
-	check(t, err)
-	next := pki.NewIdentity(t, ca, "next", time.Now().Add(2*time.Second), time.Now().Add(time.Hour))
-	writePair(t, o, next)
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
-		set.poll(time.Now())
-		cert, err := cfg.GetCertificate(nil)
-		check(t, err)
-		if cert.Leaf.Equal(next.Leaf) {
-			if time.Now().Before(next.Leaf.NotBefore) {
-				t.Error("the certificate was used before it was valid")
-			}
-			return
-		}
-	}
-	t.Error("the certificate was never used")
 }
 
 func TestMissingRevocationListRejectsEveryoneUntilItAppears(t *testing.T) {

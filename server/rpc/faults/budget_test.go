@@ -1,3 +1,5 @@
+//go:build long
+
 package faults
 
 import (
@@ -19,7 +21,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 )
 
 const (
@@ -152,7 +153,6 @@ var listed = &etcdserverpb.RangeRequest{Key: []byte("list/"), RangeEnd: []byte("
 // take no more memory beyond what one reader takes than the budget and a fifth, one unary answer, and what the garbage
 // collector has not found yet; everybody gets the whole answer, and small gets are answered meanwhile.
 func TestReadBudgetBoundsMemory(t *testing.T) {
-	longtest.Only(t)
 	d := startBudgeted(t)
 	d.atRest()
 	var peak atomic.Int64
@@ -212,7 +212,6 @@ func TestReadBudgetBoundsMemory(t *testing.T) {
 // Twenty clients that stop reading but stay connected hold up nobody for good: small gets and puts go on at once,
 // and a LIST, which needs a share of the budget that they hold, comes when they are cut off.
 func TestClientsThatStopReading(t *testing.T) {
-	longtest.Only(t)
 	d := startBudgeted(t)
 	var silent []grpc.ServerStreamingClient[etcdserverpb.RangeStreamResponse]
 	for range 20 {

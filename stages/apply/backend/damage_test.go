@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -13,8 +12,6 @@ import (
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
-
-	"sluice/tests/testkit/slow"
 )
 
 func noError(t testing.TB, err error) {
@@ -181,36 +178,6 @@ func TestBugsAreNotReportedAsDamage(t *testing.T) {
 				return nil
 			})
 		})
-	}
-}
-
-// The checks rely on how bbolt lays out pages. Long keys make deep trees, and deleted ranges make them collapse.
-func TestHealthyFilesAlwaysVerify(t *testing.T) {
-	slow.Test(t)
-	for seed, pageSize := range []int{1024, 4096, 16384, 65536} {
-		random := rand.New(rand.NewPCG(uint64(seed), 0))
-		path := dbPath(t)
-		db, err := bolt.Open(path, 0o600, &bolt.Options{PageSize: pageSize, NoSync: true})
-		noError(t, err)
-		noError(t, db.Close())
-		r := start(t, Config{Path: path, UnsafeNoFsync: true})
-		for index := range uint64(100) {
-			for range 1 + random.IntN(3) {
-				bucket := []Bucket{Key, Key, Lease, Members}[random.IntN(4)]
-				from, remove := max(0, random.Int64N(600)-100), random.IntN(2) == 0
-				for i := range min(random.Int64N(2<<random.IntN(11)), 500-from) {
-					if key := slices.Concat(revKey(from+i, 0), make([]byte, 100)); remove {
-						r.Writer().Delete(bucket, key)
-					} else {
-						r.Writer().Put(bucket, key, bytes.Repeat([]byte{1}, random.IntN(1<<random.IntN(14))))
-					}
-				}
-			}
-			r.commit(index + 1)
-			_, err := IndexOf(path)
-			noError(t, err)
-		}
-		r.shutInOrder()
 	}
 }
 

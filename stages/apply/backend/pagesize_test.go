@@ -2,11 +2,8 @@ package backend
 
 import (
 	"os"
-	"os/exec"
 	"strconv"
 	"testing"
-
-	"sluice/tests/testkit/slow"
 )
 
 const pageSizeVariable = "SLUICE_TEST_PAGE_BYTES"
@@ -14,25 +11,6 @@ const pageSizeVariable = "SLUICE_TEST_PAGE_BYTES"
 func setPageSizeFromEnv() {
 	if n, err := strconv.Atoi(os.Getenv(pageSizeVariable)); err == nil {
 		newPageBytes = n
-	}
-}
-
-// bbolt takes its page size from the kernel, and the size travels with backups and snapshots.
-func TestWithOtherPageSizes(t *testing.T) {
-	slow.Test(t)
-	for _, size := range []int{4 << 10, 16 << 10, 64 << 10} {
-		if size == newPageBytes {
-			continue
-		}
-		t.Run(strconv.Itoa(size), func(t *testing.T) {
-			t.Parallel()
-			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.timeout=5m", "-test.skip=^TestWithOtherPageSizes$")
-			cmd.Env = append(os.Environ(), pageSizeVariable+"="+strconv.Itoa(size), "SLUICE_LONG_TESTS=0",
-				"SLUICE_EXTERNAL_TESTS=1")
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%v\n%s", err, out)
-			}
-		})
 	}
 }
 

@@ -4,14 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"testing"
 	"time"
 
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
 
@@ -169,39 +165,6 @@ func TestRemapThatWasNotForeseen(t *testing.T) {
 	r.shutInOrder()
 }
 
-// The writer's own idea of the mapping never exceeds the real one, which the kernel knows.
-func TestMappingIsNotOverestimated(t *testing.T) {
-	longtest.Only(t)
-	r := start(t, Config{Path: dbPath(t), MappingBytes: 1})
-	for i := int64(1); i <= 40; i++ {
-		r.Writer().Put(Key, revKey(i, 0), make([]byte, 9000*i))
-		r.commit(uint64(i))
-		if real := mappedBytes(t, r.cfg.Path); r.file.mapped > real {
-			t.Fatalf("mapping of %d bytes taken for %d", real, r.file.mapped)
-		}
-	}
-	r.shutInOrder()
-}
-
-// mappedBytes reads how much of the file at path this process has mapped.
-func mappedBytes(t *testing.T, path string) int64 {
-	t.Helper()
-	maps, err := os.ReadFile("/proc/self/maps")
-	if err != nil {
-		need.SkipMissing(t, err)
-	}
-	var from, to, total int64
-	for line := range bytes.Lines(maps) {
-		if bytes.Contains(line, []byte(path)) {
-			if _, err := sscanRange(string(line), &from, &to); err != nil {
-				t.Fatal(err)
-			}
-			total += to - from
-		}
-	}
-	return total
-}
-
 // The writer's tick tells apply after a batch interval, and only when there is something to seal.
 func TestTick(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -240,10 +203,6 @@ func TestTick(t *testing.T) {
 		}
 		r.shutInOrder()
 	})
-}
-
-func sscanRange(line string, from, to *int64) (int, error) {
-	return fmt.Sscanf(line, "%x-%x", from, to)
 }
 
 // Stopping hard does not wait for readers.

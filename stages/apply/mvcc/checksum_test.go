@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package mvcc
 
 import (
@@ -11,18 +13,7 @@ import (
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/slow"
 )
-
-// changeLog is an observer that survives restarts of the store.
-type changeLog struct {
-	known   []changed.Value
-	decided bool
-}
-
-func (l *changeLog) Known() []changed.Value { return l.known }
-func (l *changeLog) Found(v changed.Value)  { l.known = append(l.known, v) }
-func (l *changeLog) Decided(changed.Value)  { l.decided = true }
 
 // twins are two stores that get the same requests. Values change in the backend of the second.
 type twins struct {
@@ -133,7 +124,6 @@ func (w *twins) read() {
 }
 
 func TestChangedValuesAreNeverServedAndWritesKeepTheirEffect(t *testing.T) {
-	slow.Test(t)
 	refused := 0
 	for seed := range uint64(longtest.Pick(100, 1000)) {
 		w := &twins{random: newRandom(t, seed, Config{}, 0, 12), file: newMemory()}

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package wal_test
 
 import (
@@ -85,7 +87,7 @@ func lastSnapshot(t *testing.T, dir string) wal.Snapshot {
 // A log of the real etcd, killed over several segments, opens here; appended to here it opens there; and a
 // log written wholly here, with segments and snapshot records, does as well.
 func TestLogsOfEtcd(t *testing.T) {
-	longtest.Only(t)
+	longtest.OnlyWithoutRace(t)
 	d := testkit.Member(t, need.Oracle(t).Etcd, "--snapshot-count=20")
 	e, dir := &etcd{d, t}, filepath.Join(d.Dir, "member", "wal")
 	e.start()

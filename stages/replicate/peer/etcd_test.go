@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package peer_test
 
 import (
@@ -17,49 +19,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	reference "sluice/bench/process"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/wire"
-	"sluice/tests/testkit"
-	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
 )
-
-const patience = wait.Limit
-
-// process is an etcd member with a client.
-type process struct {
-	*reference.Daemon
-	cl *clientv3.Client
-}
-
-// newEtcd describes a member that is killed when the test ends.
-func newEtcd(t *testing.T, name string) *process {
-	t.Helper()
-	d := testkit.Member(t, need.Oracle(t).Etcd, "--max-learners=2", "--strict-reconfig-check=false")
-	d.Name = name
-	return &process{Daemon: d}
-}
-
-// start runs the member and connects to it. It waits for a serializable read, which a learner serves too.
-func (p *process) start(t *testing.T) {
-	t.Helper()
-	err := p.Spawn()
-	if err == nil {
-		p.cl, err = p.Connect()
-	}
-	if err == nil {
-		t.Cleanup(func() { _ = p.cl.Close() })
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
-		_, err = p.cl.Get(ctx, "k", clientv3.WithSerializable())
-	}
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", p.Name, err, p.Log())
-	}
-}
 
 // stand is a member of which only replicate and the Transport are real: its disk is memory, and its state machine
 // notes what it was given.
@@ -215,10 +180,6 @@ func (s *stand) SaveDB(index uint64, r io.Reader) (int64, error) {
 	s.databases[index] = b
 	return int64(len(b)), err
 }
-
-type database struct{ *bytes.Reader }
-
-func (database) Close() error { return nil }
 
 func (s *stand) Image(index uint64) (peer.Image, bool) {
 	s.mu.Lock()

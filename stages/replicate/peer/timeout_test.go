@@ -3,14 +3,11 @@ package peer
 import (
 	"errors"
 	"net"
-	"net/http/httptest"
 	"os"
 	"testing"
 	"time"
 
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/longtest"
-	"sluice/tests/testkit/wait"
 )
 
 // stalledListener accepts connections whose other end never reads or writes.
@@ -39,17 +36,4 @@ func TestAcceptedConnectionsUseConfiguredTimeouts(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestLongerReadTimeoutKeepsSilentStreamOpen(t *testing.T) {
-	longtest.Only(t)
-	const timeout = opTimeout + 2*time.Second
-	n := newNode(t, 0xa, func(c *Config, _ *httptest.Server) { c.ReadTimeout = timeout })
-	silent := newEtcd(t, 0xe)
-	start := time.Now()
-	know(n, silent.member())
-	wait.For(t, "new streams", func() bool { return silent.dials.Load() >= 4 })
-	if took := time.Since(start); took < timeout {
-		t.Errorf("streams were dropped after %v, want at least %v", took, timeout)
-	}
 }

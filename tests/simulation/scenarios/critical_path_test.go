@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice/tests/testkit/bubble"
+	"sluice/tests/testkit/longtest"
 )
 
 func TestTheCriticalPathRunsThroughTheSyncThatAPutWaitedFor(t *testing.T) {
@@ -33,8 +34,10 @@ func TestTheCriticalPathRunsThroughTheSyncThatAPutWaitedFor(t *testing.T) {
 		"five far apart":               {millis{1, 20, 60, 100, 140}, 120, 0, 2},
 	} {
 		for _, samples := range []int{sampleAll, 0} {
+			if !longtest.Includes(name, "the faster follower", "the called follower far away") {
+				continue
+			}
 			t.Run(fmt.Sprint(name, "/", samples), func(t *testing.T) {
-				longUnless(t, name, "the faster follower", "the called follower far away")
 				p := tracedPlan(len(c.syncs), samplingFlag(samples))
 				if samples == 0 {
 					p.flags = append(p.flags, "--trace-slow=1ms")

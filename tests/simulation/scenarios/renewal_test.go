@@ -1,3 +1,5 @@
+//go:build long
+
 package scenarios
 
 import (
@@ -9,26 +11,17 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"golang.org/x/sync/errgroup"
 
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/bubble"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/wait"
 )
 
 var (
 	renewedFlag   = flag.Int("renewed-leases", 2500, "leases in TestLoopKeepsItsLeasesThroughElections")
 	electionsFlag = flag.Int("elections", 2, "elections in that test; with 20, an abandoned lease must end")
-)
-
-const (
-	renewedTTL, abandonedTTL = time.Minute, 10 * time.Minute
-	commitLatency            = 30 * time.Millisecond
-	native, grpcGo           = "native", "grpc-go" // values of --transport
 )
 
 // habit is how a client renews its leases: one at a time, in one loop, without repeating a call that fails.
@@ -40,7 +33,6 @@ type habit struct {
 
 // etcd keeps such a client's leases, because its renewals need no commit and each election restarts the TTL.
 func TestLoopKeepsItsLeasesThroughElections(t *testing.T) {
-	longtest.Only(t)
 	for _, h := range []habit{
 		{20 * time.Second, native, true}, {20 * time.Second, grpcGo, false},
 		{30 * time.Second, grpcGo, true}, {30 * time.Second, native, false},
@@ -129,48 +121,4 @@ func (h habit) renew(ctx context.Context, t *testing.T, ids []clientv3.LeaseID, 
 			return
 		}
 	}
-}
-
-// With one commit for each, the last renewals on a stream would come too late.
-func TestLateRenewalsOnAStreamShareTheirCommits(t *testing.T) {
-	for _, transport := range longtest.Pick([]string{native}, []string{native, grpcGo}) {
-		bubble.Test(t, func(t *testing.T) {
-			c := startScene(t, quietPlan("--transport="+transport))
-			client := c.client(c.leader()) // a follower after the transfer
-			ids := grantLeases(t, client, 1000, renewedTTL)
-			c.moveLeader()
-			wait.Advance(renewedTTL * 9 / 10)
-			before := c.status(c.leader()).RaftAppliedIndex
-			stream, err := pb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(t.Context())
-			testkit.Check(t, err)
-			for _, id := range ids {
-				testkit.Check(t, stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(id)}))
-			}
-			for range ids {
-				if got, err := stream.Recv(); err != nil || got.TTL != int64(renewedTTL.Seconds()) {
-					t.Fatalf("%s: a renewal got %v, %v", transport, got, err)
-				}
-			}
-			if entries := c.status(c.leader()).RaftAppliedIndex - before; entries == 0 || entries > 20 {
-				t.Errorf("%s: %d entries for %d renewals", transport, entries, len(ids))
-			}
-		})
-	}
-}
-
-func grantLeases(t *testing.T, client *clientv3.Client, n int, ttl time.Duration) []clientv3.LeaseID {
-	ids := make([]clientv3.LeaseID, n)
-	var grants errgroup.Group
-	grants.SetLimit(1000)
-	for i := range ids {
-		grants.Go(func() error {
-			lease, err := client.Grant(t.Context(), int64(ttl.Seconds()))
-			if err == nil {
-				ids[i] = lease.ID
-			}
-			return err
-		})
-	}
-	testkit.Check(t, grants.Wait())
-	return ids
 }

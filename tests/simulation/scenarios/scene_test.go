@@ -18,18 +18,9 @@ import (
 
 	"sluice/tests/simulation/cluster"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/longtest"
 	"sluice/tests/testkit/simtcp"
 	"sluice/tests/testkit/wait"
 )
-
-// longUnless leaves a case to the long form, unless it is one of the chosen.
-func longUnless(t *testing.T, name string, chosen ...string) {
-	t.Helper()
-	if !slices.Contains(chosen, name) {
-		longtest.Only(t)
-	}
-}
 
 // plan describes the cluster of a test.
 type plan struct {

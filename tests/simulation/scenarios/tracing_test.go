@@ -223,8 +223,10 @@ func TestASlowSyncShowsOnItsMemberAndOnTheCriticalPath(t *testing.T) {
 			if samples == 0 && !c.critical {
 				continue // the request is fast, and has no trace
 			}
+			if !longtest.Includes(name, "the serving leader", "a timeout of the quorum") {
+				continue
+			}
 			t.Run(fmt.Sprint(name, "/", samples), func(t *testing.T) {
-				longUnless(t, name, "the serving leader", "a timeout of the quorum")
 				p := tracedPlan(3, samplingFlag(samples), fmt.Sprint("--raft-unsynced-bytes=", c.unsynced))
 				bubble.Test(t, func(t *testing.T) {
 					scene := startTraced(t, p)

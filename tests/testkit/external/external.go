@@ -1,5 +1,5 @@
-// Package external keeps the tests that need more than Go out of the default form: those that use a built daemon, etcd,
-// a release, the git history, root or another tool.
+// Package external prepares the tests that need more than Go: those that use a built daemon, etcd, a release, the git
+// history, root or another tool.
 package external
 
 import (
@@ -14,10 +14,7 @@ import (
 	"sluice/tests/testkit/longtest"
 )
 
-// Variable, if it is 1, runs these tests without the long form's additional tests and rounds.
-const Variable = "SLUICE_EXTERNAL_TESTS"
-
-// Need skips the test unless the long form or Variable is set. The helpers that provide programs call it.
+// Need fails the test unless it was built with the tag integration or long. The helpers that provide programs call it.
 //
 // It has no effect in another module, whose tests may use those helpers too.
 func Need(t testing.TB) {
@@ -25,8 +22,8 @@ func Need(t testing.TB) {
 	if info, ok := debug.ReadBuildInfo(); !ok || info.Main.Path != "sluice" {
 		return
 	}
-	if os.Getenv(Variable) != "1" {
-		longtest.Only(t)
+	if !longtest.Integration() {
+		t.Fatal("this test needs more than Go, so its file needs the line //go:build integration || long")
 	}
 	ClearSettings()
 	if err := dependOnSource(); err != nil {

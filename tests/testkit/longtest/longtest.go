@@ -1,54 +1,49 @@
-// Package longtest selects between the default and the long form of Sluice's tests.
-// Setting SLUICE_LONG_TESTS=1 selects the long form.
-//
-// It is not internal only because tests in every top-level directory import it.
+// Package longtest lets a test choose its size and its cases by the build tags integration and long. See go doc ./tests.
 package longtest
 
 import (
-	"os"
-	"strconv"
+	"slices"
 	"testing"
 
 	"sluice/tests/testkit/bubble"
 )
 
-const variable = "SLUICE_LONG_TESTS"
+// The forms of the tests. Each includes the one before it.
+const (
+	unit = iota
+	integration
+	long
+)
 
-// Enabled reports whether the long form is selected. It panics if the variable is not a boolean.
-//
-// go test's result cache misses variables read during package initialization, so pass -count=1 with the long form.
-func Enabled() bool {
-	value := os.Getenv(variable)
-	if value == "" {
-		return false
+// Enabled reports whether the tests were built with the tag long.
+func Enabled() bool { return form == long }
+
+// Integration reports whether the tests were built with either tag.
+func Integration() bool { return form >= integration }
+
+// Pick returns full with the tag long, and short otherwise.
+func Pick[T any](short, full T) T {
+	if Enabled() {
+		return full
 	}
-	enabled, err := strconv.ParseBool(value)
-	if err != nil {
-		panic(variable + " must be 1 or 0, not " + strconv.Quote(value))
-	}
-	return enabled
+	return short
 }
 
-// Only skips the test unless the long form is selected.
-func Only(t testing.TB) {
-	t.Helper()
-	if !Enabled() {
-		t.Skip("long test: set " + variable + "=1 to run it")
+// PickForIntegration returns full with either tag, and short otherwise.
+func PickForIntegration[T any](short, full T) T {
+	if Integration() {
+		return full
 	}
+	return short
 }
 
-// OnlyWithoutRace skips the test under the race detector. The long form runs without it.
+// Includes reports whether a case of a test runs. Without the tag long, only the chosen ones do.
+func Includes(name string, chosen ...string) bool { return Enabled() || slices.Contains(chosen, name) }
+
+// OnlyWithoutRace skips the test under the race detector.
 func OnlyWithoutRace(t testing.TB) {
 	t.Helper()
 	if bubble.Raced {
 		t.Skip("runs without -race only")
 	}
-}
-
-// Pick returns long if the long form is selected, and short otherwise.
-func Pick[T any](short, long T) T {
-	if Enabled() {
-		return long
-	}
-	return short
 }

@@ -1,7 +1,7 @@
 // Package need gives a test the programs and addresses that it needs.
 //
-// In the default form of the tests, a function that provides a program skips the test. It also does so if the program's
-// source is unavailable, except in CI. Any other failure to build a program fails the test.
+// A test that asks for a program needs the build tag integration or long. It is skipped if the program's source is
+// unavailable, except in CI. Any other failure to build a program fails the test.
 package need
 
 import (

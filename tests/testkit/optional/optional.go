@@ -3,10 +3,7 @@ package optional
 
 import (
 	"flag"
-	"os"
 	"strings"
-
-	"sluice/tests/testkit/external"
 )
 
 // Tests keeps the named tests from running unless the flag is set. Call it in TestMain, before the tests run.
@@ -15,7 +12,6 @@ func Tests(flagName string, names ...string) {
 		flag.Parse()
 	}
 	if f := flag.Lookup(flagName); f.Value.String() != f.DefValue {
-		_ = os.Setenv(external.Variable, "1") // the tests were asked for, so they must not skip
 		return
 	}
 	skip, pattern := flag.Lookup("test.skip").Value, "^("+strings.Join(names, "|")+")$"

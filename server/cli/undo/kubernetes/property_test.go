@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package kubernetes
 
 import (
@@ -9,8 +11,6 @@ import (
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
-
-	"sluice/tests/testkit/slow"
 )
 
 var seeds = flag.Uint64("seeds", 1000, "how many generated incidents to revert")
@@ -47,22 +47,6 @@ func stateOf(t *testing.T, records map[string]*mvccpb.KeyValue) *State {
 		t.Fatal(err)
 	}
 	return s
-}
-
-// rows is the output of a revert.
-type rows []Note
-
-func (r rows) have(verdict Verdict, text string) bool {
-	return slices.ContainsFunc(r, func(n Note) bool {
-		return (verdict == "" || n.Verdict == verdict) && strings.Contains(string(n.Key)+": "+n.Reason, text)
-	})
-}
-
-func (r rows) String() (text string) {
-	for _, n := range r {
-		text += fmt.Sprintf("\n%s %s: %s", n.Verdict, n.Key, n.Reason)
-	}
-	return text
 }
 
 // forSeeds runs revert on each generated incident. Whatever its exit status, all objects must stay readable.
@@ -108,7 +92,6 @@ func (w *world) happened(events ...string) bool {
 }
 
 func TestARevertedNamespaceIsReadableAndWhatStaysBehindIsNamed(t *testing.T) {
-	slow.Test(t)
 	forSeeds(t, func(w *world, past map[string]thing, fail func(string)) rows {
 		rescue, err := Plan(stateOf(t, w.records(past)), stateOf(t, w.records(w.things)), false)
 		if err != nil {
@@ -172,7 +155,6 @@ func (w *world) checkNamed(past map[string]thing, notes rows, fail func(string))
 }
 
 func TestARevertOfChosenKeysLeavesEveryObjectReadable(t *testing.T) {
-	slow.Test(t)
 	forSeeds(t, func(w *world, past map[string]thing, _ func(string)) rows {
 		before, now := w.records(past), w.records(w.things)
 		prefixes := []string{"", secrets, password, carts, carts + "/shop/", definitions, devices, claims}

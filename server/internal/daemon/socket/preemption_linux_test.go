@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package socket
 
 import (
@@ -16,8 +18,6 @@ import (
 	"sluice/tests/testkit/need"
 )
 
-func TestMain(m *testing.M) { testkit.Main(m) }
-
 // monitorSleepMax is the bound that the package comment states.
 const monitorSleepMax = 100 * time.Millisecond
 
@@ -27,7 +27,7 @@ var timedWait = regexp.MustCompile(`FUTEX_WAIT_PRIVATE, \d+, \{tv_sec=(\d+), tv_
 // The test checks the timeouts that an idle member requests. Unlike the time that it then sleeps, they do not depend
 // on the machine's load.
 func TestMemberNeverLetsTheRuntimeMonitorSleepLong(t *testing.T) {
-	longtest.Only(t)
+	longtest.OnlyWithoutRace(t)
 	external.Need(t)
 	strace, err := exec.LookPath("strace")
 	if err != nil {

@@ -1,0 +1,9 @@
+package main
+
+import (
+	"testing"
+
+	"sluice/tests/testkit"
+)
+
+func TestMain(m *testing.M) { testkit.Main(m) }
