@@ -40,11 +40,14 @@ func TestStrayMemberIsFencedOnceItsPeersCanCompare(t *testing.T) {
 		c.elect()
 		c.puts(2, 30)
 		c.take(2)
-		c.goBack()
-		c.start(0)
-		c.start(1)
-		c.ready(0)
-		c.ready(1)
+		// Only the fingerprints differ if the new history has the same term. After a split vote, the logs contradict.
+		for term, again := c.members[2].Term(), true; again; again = c.members[0].Term() != term {
+			c.goBack()
+			c.start(0)
+			c.start(1)
+			c.ready(0)
+			c.ready(1)
+		}
 		c.puts(0, 60)
 		mute[0].Store(true)
 		mute[1].Store(true)

@@ -83,8 +83,10 @@ func (c *copies) take(members ...int) {
 }
 
 func (c *copies) goBack() {
-	for i := range c.members {
-		c.kill(i)
+	for i, m := range c.members {
+		if m != nil {
+			c.kill(i)
+		}
 	}
 	for _, cfg := range c.configs {
 		c.copyDir(cfg.DataDir+".copy", cfg.DataDir)
