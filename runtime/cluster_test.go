@@ -44,7 +44,7 @@ func inCluster(t *testing.T, n int, change func(*Config), test func(t *testing.T
 	inClusterSized(t, sizes, n, change, test)
 }
 
-// costlySizes returns the mailbox sizes for expensive tests. The default form runs only size 1, which is the more
+// costlySizes returns the mailbox sizes for expensive tests. The unit tests run only size 1, which is the more
 // likely to deadlock.
 func costlySizes() map[string]Mailboxes {
 	return longtest.PickForIntegration(map[string]Mailboxes{"size 1": tiny}, sizes)

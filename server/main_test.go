@@ -1,6 +1,6 @@
 package main
 
-// This package's tests are the end-to-end suite of the default form. They run the test binary itself as the program, so
+// This package's tests are the end-to-end suite of the unit tests. They run the test binary itself as the program, so
 // nothing else is built, and go test's cache sees every change to the daemon.
 
 import (

@@ -78,8 +78,8 @@ func (p *etcdParser) parse(t *testing.T, in parserInput) (r parserResult) {
 }
 
 // TestConfigurationMeansTheSameAsInEtcd gives etcd's parser and Sluice's every flag, variable and file key of etcd in
-// many spellings. Sluice must accept whatever etcd accepts, with the same value for every setting. The default form
-// takes every twelfth input of each setting.
+// many spellings. Sluice must accept whatever etcd accepts, with the same value for every setting. Without the tag
+// long, it takes every twelfth input of each setting.
 func TestConfigurationMeansTheSameAsInEtcd(t *testing.T) {
 	t.Parallel()
 	var etcd etcdParser

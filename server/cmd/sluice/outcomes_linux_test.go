@@ -25,7 +25,7 @@ import (
 
 var inNamespace = flag.String("in-namespace", "", "internal: the job of a child of TestScriptsDoWhatTheyDid, in JSON")
 
-// The default form leaves out the long scripts.
+// The long scripts need the tag long.
 func TestScriptsDoWhatTheyDid(t *testing.T) {
 	if *inNamespace != "" {
 		runJob(t)
