@@ -106,7 +106,7 @@ func loaded(ctx context.Context, t *testing.T) *process.Daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cli.Close() })
+	t.Cleanup(func() { _ = cli.Close() })
 	watch := cli.Watch(ctx, "a")
 	for range 20 {
 		if _, err := cli.Put(ctx, "a", "b"); err != nil {

@@ -42,7 +42,7 @@ func TestStartsAsEtcd(t *testing.T) {
 			cmd.Dir, cmd.Env = dir, append([]string{"PATH=" + os.Getenv("PATH")}, s.env...)
 			var stderr bytes.Buffer
 			cmd.Stderr = &stderr
-			timer := time.AfterFunc(20*time.Second, func() { cmd.Process.Kill() })
+			timer := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
 			err := cmd.Run()
 			timer.Stop()
 			var exit *exec.ExitError

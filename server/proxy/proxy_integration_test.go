@@ -16,7 +16,7 @@ func TestUnhealthy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Body.Close()
+	defer func() { _ = r.Body.Close() }()
 	if body, _ := io.ReadAll(r.Body); r.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(body), `{"health":"false","reason":"GET ERROR:`) {
 		t.Errorf("status %d, %s", r.StatusCode, body)
 	}

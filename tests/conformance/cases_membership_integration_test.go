@@ -191,7 +191,7 @@ func TestBC59(t *testing.T) {
 		if r, err := cli.Get(g.ctx, "k", clientv3.WithPrefix(), clientv3.WithCountOnly()); err != nil || r.Count != 100 {
 			t.Errorf("%v %v after a start with %v", r, err, flags)
 		}
-		cli.Close()
+		_ = cli.Close()
 		if flags != nil {
 			if err := survivor.Stop(); err != nil {
 				t.Fatal(err)

@@ -42,7 +42,7 @@ func TestKillInTheMiddle(t *testing.T) {
 				for ctx.Err() == nil {
 					if r, err := c.Snapshot(ctx); err == nil {
 						_, _ = r.Read(make([]byte, 100))
-						r.Close()
+						_ = r.Close()
 					}
 				}
 			}, v.sometime(400*time.Millisecond))

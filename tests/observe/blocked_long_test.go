@@ -19,7 +19,7 @@ func refusing(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	defer func() { _ = l.Close() }()
 	return l.Addr().String()
 }
 
@@ -34,7 +34,7 @@ func TestNobodyReads(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer client.Close()
+			defer func() { _ = client.Close() }()
 			end := scraping(t, d, 100*time.Millisecond)
 			var lines, spans float64
 			for deadline := time.Now().Add(patience); lines == 0 || spans == 0; {

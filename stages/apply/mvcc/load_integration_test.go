@@ -30,7 +30,9 @@ func TestLoadRebuildsTheStore(t *testing.T) {
 	for range puts {
 		key := []byte(fmt.Sprintf("%x", rnd.Uint32N(9000)))
 		if rnd.IntN(8) == 0 {
-			s.DeleteRange(&wire.DeleteRangeRequest{Key: key})
+			if _, err := s.DeleteRange(&wire.DeleteRangeRequest{Key: key}); err != nil {
+				t.Fatal(err)
+			}
 			continue
 		}
 		value := bytes.Repeat(key, rnd.IntN(20))
@@ -71,7 +73,9 @@ func TestLoadRebuildsTheStore(t *testing.T) {
 		}
 		// What was loaded can be changed.
 		mustPut(t, s2, want.String()[:20], "x")
-		s2.DeleteRange(&wire.DeleteRangeRequest{Key: []byte("3"), RangeEnd: []byte("7")})
+		if _, err := s2.DeleteRange(&wire.DeleteRangeRequest{Key: []byte("3"), RangeEnd: []byte("7")}); err != nil {
+			t.Fatal(err)
+		}
 		r.invariants()
 	}
 }

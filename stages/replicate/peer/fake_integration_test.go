@@ -55,7 +55,7 @@ func TestDiallerAnswers(t *testing.T) {
 				w.Header().Set("X-Etcd-Cluster-Id", id)
 				w.Header().Set("Location", r.URL.Path+"?followed")
 				w.WriteHeader(c.status)
-				fmt.Fprintln(w, c.body)
+				_, _ = fmt.Fprintln(w, c.body)
 				w.(http.Flusher).Flush()
 				if c.status == 200 {
 					<-e.quit
