@@ -32,21 +32,23 @@ func mergeMinutes(summaries []summary, events []event.Event) (minutes []Point) {
 			views[s.At.Unix()] = append(views[s.At.Unix()], s)
 		}
 	}
-	planned := plannedAbsences(events)
+	planned, apparent := plannedAbsences(events), apparentAbsences(summaries)
 	var before []report.Trouble
 	for _, at := range slices.Sorted(maps.Keys(views)) {
 		if views[at-60] == nil {
 			before = nil
 		}
 		var p Point
-		p, before = mergeViews(views[at], planned, before)
+		p, before = mergeViews(views[at], planned, apparent, before)
 		minutes = append(minutes, p)
 	}
 	return minutes
 }
 
 // mergeViews also returns all troubles of the minute. before has those of the previous one.
-func mergeViews(views []summary, planned []absence, before []report.Trouble) (p Point, troubles []report.Trouble) {
+func mergeViews(
+	views []summary, planned, apparent []absence, before []report.Trouble,
+) (p Point, troubles []report.Trouble) {
 	slices.SortStableFunc(views, func(a, b summary) int { // the earliest look is by a member whose clients felt the cause
 		return cmp.Or(cmp.Compare(b.Rank, a.Rank), cmp.Compare(a.Judged, b.Judged))
 	})
@@ -54,11 +56,10 @@ func mergeViews(views []summary, planned []absence, before []report.Trouble) (p 
 	p.Rank, p.Judged, p.Trouble = views[0].Rank, views[0].Judged, nil
 	level, best := condition.Warn, report.Rank(-1)
 	for _, v := range views {
-		if v.Trouble == nil {
-			continue
-		}
-		for _, t := range append([]report.Trouble{*v.Trouble}, v.Others...) {
-			if p.Failed == 0 && slices.ContainsFunc(planned, func(a absence) bool { return a.explains(t, p.At) }) {
+		for _, t := range v.troubles() {
+			explains := func(a absence) bool { return a.explains(t, p.At) }
+			if p.Failed == 0 && slices.ContainsFunc(planned, explains) ||
+				t.Rank == report.Absent && slices.ContainsFunc(apparent, explains) {
 				continue
 			}
 			rank := t.Rank
@@ -79,6 +80,13 @@ func mergeViews(views []summary, planned []absence, before []report.Trouble) (p 
 		p.Trouble.Level, p.Trouble.Seen = level, nil
 	}
 	return p, troubles
+}
+
+func (s summary) troubles() []report.Trouble {
+	if s.Trouble == nil {
+		return nil
+	}
+	return append([]report.Trouble{*s.Trouble}, s.Others...)
 }
 
 // countViews returns the figures of a minute, from the longest account that each run of each member has given.
@@ -134,6 +142,24 @@ func plannedAbsences(events []event.Event) (list []absence) {
 		default:
 			list = append(list, absence{e.Planned, before, e.At.Add(plannedMax)},
 				absence{"", before, e.At.Add(handoverMax)})
+		}
+	}
+	return list
+}
+
+// apparentAbsences finds the lasting breaks of links. Each end seems absent to the other until a third member reports
+// the link, which takes some seconds.
+func apparentAbsences(summaries []summary) (list []absence) {
+	const lastingMin, noticeMax, healMax = 4, 10, 5 // seconds
+	for _, s := range summaries {
+		second := func(n int) time.Time { return s.At.Add(time.Duration(n) * time.Second) }
+		for _, t := range s.troubles() {
+			if t.Rank != report.Disconnected || len(t.Seen) != 2 || t.Seen[1]-t.Seen[0] < lastingMin {
+				continue
+			}
+			for _, end := range t.Members {
+				list = append(list, absence{end, second(t.Seen[0] - noticeMax), second(t.Seen[1] + healMax)})
+			}
 		}
 	}
 	return list

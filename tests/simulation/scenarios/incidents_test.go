@@ -88,17 +88,20 @@ func TestRollingRestartIsNoIncidentButACrashIs(t *testing.T) {
 }
 
 func TestBrokenLinkIsOneIncidentThatNamesBothEnds(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		s := startScene(t, quietPlan())
-		wait.Advance(15 * time.Second)
-		ends := s.leaderFirst()[1:]
-		heal := s.net.Impair(ends[0].Addr, ends[1].Addr, simtcp.Fault{Cut: true})
-		wait.Advance(30 * time.Second)
-		heal()
-		wait.Advance(time.Minute)
-		want := slices.Sorted(slices.Values([]string{ends[0].Name, ends[1].Name}))
-		if in := s.history().Incidents; len(in) != 1 || in[0].Cause != "link" || !slices.Equal(in[0].Members, want) {
-			t.Errorf("got %+v", in)
-		}
-	})
+	for _, second := range []time.Duration{30, 54, 58} { // of the minute, at which the link breaks
+		bubble.Test(t, func(t *testing.T) {
+			s := startScene(t, quietPlan())
+			wait.Advance(15 * time.Second)
+			wait.Advance(time.Until(time.Now().Add(time.Minute - second*time.Second).Truncate(time.Minute).Add(second * time.Second)))
+			ends := s.leaderFirst()[1:]
+			heal := s.net.Impair(ends[0].Addr, ends[1].Addr, simtcp.Fault{Cut: true})
+			wait.Advance(30 * time.Second)
+			heal()
+			wait.Advance(time.Minute)
+			want := slices.Sorted(slices.Values([]string{ends[0].Name, ends[1].Name}))
+			if in := s.history().Incidents; len(in) != 1 || in[0].Cause != "link" || !slices.Equal(in[0].Members, want) {
+				t.Errorf("from second %d: got %+v", second, in)
+			}
+		})
+	}
 }

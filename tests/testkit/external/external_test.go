@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package external_test
 
 import (
@@ -6,7 +8,19 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"sluice/tests/testkit/external"
 )
+
+// The other test runs this one in a child process.
+func TestSettingsOfTheCallerAreGone(t *testing.T) {
+	external.Need(t)
+	for _, name := range []string{"ETCD_NAME", "ETCDCTL_USER", "OTEL_SERVICE_NAME"} {
+		if _, ok := os.LookupEnv(name); ok {
+			t.Errorf("%s is set", name)
+		}
+	}
+}
 
 func runChild(t *testing.T, args ...string) {
 	t.Helper()
