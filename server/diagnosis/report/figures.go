@@ -42,7 +42,7 @@ type Figures struct {
 	// Load is the unary calls within Window, apart from locks and elections. Latencies counts them since the member's
 	// start: element i has those that took less than 2^i microseconds and are in no earlier element.
 	Load      *steps.Load       `json:"load,omitempty"`
-	Latencies metrics.Histogram `json:"latencies,omitzero"`
+	Latencies metrics.Histogram `json:"latencies"`
 
 	Features *Features `json:"features,omitempty"`
 
