@@ -34,6 +34,7 @@ const (
 type ledger struct {
 	faulty  map[memberMinute]bool
 	outages []outage
+	seen    []*node // at the last note
 }
 
 type memberMinute struct {
@@ -61,6 +62,11 @@ func (s *sim) keepLedger() {
 // noteFaulty records which members have a fault now, or are at one end of a link that has one.
 func (s *sim) noteFaulty() {
 	for _, n := range s.nodes {
+		if s.ledger.seen != nil && !slices.Contains(s.ledger.seen, n) { // a new member has been absent since the cluster added it
+			for _, at := range []time.Time{time.Now().Add(-lingerMax), time.Now()} {
+				s.ledger.faulty[memberMinute{n.Name, at.Unix() / 60}] = true
+			}
+		}
 		if !n.healthy() && n.voter || n.troubles > 0 || n.exemptions > 0 || n.leaving || n.suspect || n.process == nil ||
 			time.Since(n.troubledAt) < outageMax {
 			for _, at := range []time.Time{time.Now(), time.Now().Add(lingerMax)} {
@@ -68,6 +74,7 @@ func (s *sim) noteFaulty() {
 			}
 		}
 	}
+	s.ledger.seen = slices.Clone(s.nodes)
 }
 
 // servingProcess returns the process of n if that accepts clients, and otherwise nil.
@@ -159,6 +166,7 @@ func (s *sim) checkBlame(minute time.Time, t report.Trouble) {
 	case (t.Cause == cause.Network || t.Cause == string(condition.Link)) && len(innocent) < len(t.Members):
 		// A link has two ends.
 	case t.Cause == cause.Setting, t.Cause == cause.Flood: // the member has only the limit, or receives the flood
+	case t.Cause == cause.CPU: // the members read the counters of the real machine, whose load the ledger does not know
 	default:
 		s.fail(truthful, "the minute at %s blames %v, which had no fault: %s", s.at(minute), innocent, t.Text)
 	}
