@@ -7,9 +7,12 @@ import (
 	"sluice/stages/apply/members"
 )
 
+// Defragments reports whether the member shrinks a file that has reached the quota by itself.
+func (o Options) Defragments() bool { return o.AutoDefrag || o.CompactNearQuota }
+
 func (w *Set) buildAutoDefrag() {
 	metrics := autodefrag.NewMetrics(w.cfg.Metrics.Registry())
-	if !w.cfg.AutoDefrag && !w.cfg.CompactNearQuota {
+	if !w.cfg.Defragments() {
 		return
 	}
 	s := &w.stages

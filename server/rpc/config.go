@@ -95,7 +95,8 @@ type Config struct {
 	// BackupRole may take snapshots, and MaintenanceRole may compact, defragment, hash and disarm alarms.
 	BackupRole, MaintenanceRole string
 	Audit                       *audit.Log // nil audits nothing
-	Events                      *event.Log // gets the changes of members; may be nil
+	Events                      *event.Log // gets the administrators' acts; may be nil
+	Defragments                 bool       // the member does so by itself; see apply.CountedSize
 
 	Writes  *h2.WriteLimit // queues writes within IncomingBytesMax; nil: none wait
 	Metrics *metrics.Metrics

@@ -228,8 +228,8 @@ func (s *Server) proposeRelease(
 //
 // Rule: contract/client-api.md section 6.4; it precedes validation.
 func (s *Server) quota(ctx context.Context, cost int64) error {
-	total, _, quota := s.m.DBSize()
-	if quota <= 0 || total+cost < quota {
+	total, inUse, quota := s.m.DBSize()
+	if quota <= 0 || apply.CountedSize(total, inUse, quota, s.cfg.Defragments)+cost < quota {
 		return nil
 	}
 	if s.known(ctx) == nil { // a caller without a user must not stop everybody's writes

@@ -134,7 +134,11 @@ func (s *Stage) load() error {
 func loadCore(cfg Config, r backend.Reader, w backend.Writer, index, term uint64) (*core, *mvcc.Store, error) {
 	c := &core{
 		local: cfg.LocalID, server: cfg.ServerVersion, leaderTerm: cfg.LeaderTerm, quota: cfg.QuotaBytes, long: func() {},
-		size: func() int64 { total, _ := cfg.Backend.Size(); return total }, index: index, term: term,
+		index: index, term: term,
+	}
+	c.size = func() int64 {
+		total, inUse := cfg.Backend.Size()
+		return CountedSize(total, inUse, cfg.QuotaBytes, cfg.Defragments)
 	}
 	var err error
 	if c.storage, err = loadStorage(r, w); err != nil {

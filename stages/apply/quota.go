@@ -52,3 +52,16 @@ func anyPut(ops []wire.RequestOp) bool {
 	}
 	return false
 }
+
+// CountedSize returns the size of a database that is compared with its quota. That is normally the size of the file.
+//
+// A member that defragments by itself shrinks a file that is mostly free pages within seconds. Its file can pass the
+// quota first, above all while it catches up, because its peers have defragmented in the time that it replays. An alarm
+// would then stop writes for which every member has room. So only the pages in use count, up to a bound on the file in
+// case the defragmentation keeps failing.
+func CountedSize(total, inUse, quota int64, defragments bool) int64 {
+	if defragments && inUse < quota-quota/5 && total < quota+quota/2 {
+		return inUse
+	}
+	return total
+}

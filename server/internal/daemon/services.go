@@ -91,7 +91,7 @@ func (d *Daemon) memberConfig() runtime.Config {
 func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	c, m := d.cfg, memberAdapter{d.member}
 	services := rpcConfig(c, d.log, d.metrics, d.tracer)
-	services.Events = d.events
+	services.Events, services.Defragments = d.events, workerOptions(c).Defragments()
 	services.Requests, services.ResponseBytesMax = d.member.Requests(), d.memory.ResponseBytes
 	if d.memory.Limit.Hard > 0 { // large requests are mostly pending writes, or about to become so
 		services.IncomingBytesMax = d.member.PendingBytesMax
