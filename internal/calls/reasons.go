@@ -13,6 +13,7 @@ const (
 	DistrustedMember     Reason = "client does not accept the member's certificate"
 	WrongScheme          Reason = "http and https mixed up"
 	Handshake            Reason = "TLS handshake failed"
+	Protocol             Reason = "connection closed for too many pings or another breach of HTTP/2"
 	Host                 Reason = "host or origin not allowed"
 	CertificateOnGateway Reason = "certificate with a common name on the JSON API"
 	WrongPassword        Reason = "wrong user name or password"

@@ -32,6 +32,9 @@ const (
 	Deletion   Kind = "deletion"
 	Lease      Kind = "lease" // a revocation or an expiry
 	Compaction Kind = "compaction"
+	// Administration is a call that changes access or alarms, or that starts a maintenance job.
+	Administration Kind = "administration"
+	Logged         Kind = "log" // a warning or an error in a member's log
 )
 
 // Member stands for the member's name in a text, because most components do not know it.
@@ -143,36 +146,3 @@ func Limit(events []Event, n int) []Event {
 	}
 	return slices.Delete(events, n, len(events))
 }
-
-// Tap returns a logger that writes to log, and adds the events in its lines to l.
-func (l *Log) Tap(log *zap.Logger) *zap.Logger {
-	return log.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
-		return zapcore.NewTee(core, tap{zapcore.InfoLevel, l})
-	}))
-}
-
-// tap is a zapcore.Core.
-type tap struct {
-	zapcore.LevelEnabler
-	log *Log
-}
-
-func (t tap) With([]zapcore.Field) zapcore.Core { return t }
-
-func (t tap) Check(entry zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if t.Enabled(entry.Level) {
-		return checked.AddCore(entry, t)
-	}
-	return checked
-}
-
-func (t tap) Write(_ zapcore.Entry, fields []zapcore.Field) error {
-	for _, f := range fields {
-		if e, isEvent := f.Interface.(Event); isEvent {
-			t.log.Add(e)
-		}
-	}
-	return nil
-}
-
-func (tap) Sync() error { return nil }

@@ -1,7 +1,9 @@
 package event
 
 import (
+	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -32,5 +34,21 @@ func TestFullLogKeepsTheRareEvents(t *testing.T) {
 	got := events.Recent(time.Minute)
 	if len(got) != keptMax || got[0].Kind != Election || got[keptMax-1].Text != "191" {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestUnusualWarningsBecomeEventsWithoutTheirData(t *testing.T) {
+	var events Log
+	log := events.Tap(zap.NewNop())
+	for range 3 {
+		log.Warn("cannot write", zap.String("key", "/secret"), zap.String("remote-addr", "10.0.0.9:1234"),
+			zap.Error(&os.PathError{Op: "write", Path: "/secret", Err: syscall.EROFS}))
+	}
+	log.Warn("slow request")
+	log.Named("raft").Warn("stepped down in term 7")
+	log.Info("serving")
+	got := events.Recent(time.Minute)
+	if want := "{member} logged: cannot write (from 10.0.0.9, read-only file system)."; len(got) != 1 || got[0].Text != want {
+		t.Errorf("got %+v, want %s", got, want)
 	}
 }

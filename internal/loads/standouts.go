@@ -32,6 +32,7 @@ type Standout struct {
 	User   string  `json:"user,omitempty"`   // see calls.Client.Name
 	Prefix string  `json:"prefix,omitempty"` // not quoted; empty if key names may not be shown
 	Amount float64 `json:"amount"`
+	Calls  float64 `json:"calls,omitempty"` // all of this client
 	// Rule is the subject of the admission rule that limits this client, as in "user=app". The caller fills it in.
 	Rule string `json:"rule,omitempty"`
 }
@@ -85,7 +86,7 @@ func (t *Tracker) Standouts(began, ended time.Duration) (s Standouts) {
 	standout := func(amount func(Load) float64) Standout {
 		client := clients.largest(amount)
 		host, name, _ := strings.Cut(client.Name, clientSeparator)
-		out := Standout{Host: host, User: name, Amount: amount(client.Load)}
+		out := Standout{Host: host, User: name, Amount: amount(client.Load), Calls: client.Requests}
 		if prefix := prefixes.largest(amount); 2*amount(prefix.Load) >= out.Amount {
 			out.Prefix = prefix.Name
 		}

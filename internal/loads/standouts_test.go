@@ -30,7 +30,7 @@ func TestStandoutsNameTheClientBehindEachAmountAndAreForgotten(t *testing.T) {
 		if w := s.Work; w.User != "CN=batch" || w.Client != "h:2900" || w.Prefix != `"/big/"` || w.Count != 30 {
 			t.Errorf("the heaviest work is %+v", w)
 		}
-		if s.Writer != (Standout{Host: "h", User: "CN=batch", Prefix: "/ci/", Amount: 6e6}) ||
+		if s.Writer != (Standout{Host: "h", User: "CN=batch", Prefix: "/ci/", Amount: 6e6, Calls: 30}) ||
 			s.Errors.User != "CN=vault" || s.Errors.Prefix != "/vault/" {
 			t.Errorf("got %+v", s)
 		}

@@ -39,7 +39,8 @@ type Witness struct {
 	// Owned by apply.
 	grants  [grantsMax]grant // a ring
 	granted int              // how many there have been
-	burst   burst
+
+	expiries, revocations burst
 }
 
 // proposal is the origin of a request. It has no Host if the member itself asks.
@@ -133,7 +134,9 @@ func (w *Witness) Executed(r *wire.Request, changes []wire.Event, err error) {
 		if len(changes) >= manyKeys || len(changes) > 0 && w.foreign(revoke.ID, p.connected) {
 			w.Events.Add(leaseEnd(revoke.ID, p.client, deletedKeys(changes)))
 		} else if len(changes) > 0 && p.client.Host == "" {
-			w.burst.add(w.Events, changes[0].Key)
+			w.expiries.add(w.Events, changes[0].Key, calls.Client{})
+		} else if len(changes) > 0 {
+			w.revocations.add(w.Events, changes[0].Key, p.client)
 		}
 	case len(changes) >= manyKeys: // even with an error, which then concerns only the response
 		if keys := deletedKeys(changes); len(keys) >= manyKeys {

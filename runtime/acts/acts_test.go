@@ -153,3 +153,16 @@ func TestLeasesThatExpireTogetherAreOneEventButSteadyExpiriesAreNone(t *testing.
 		}
 	})
 }
+
+func TestLeasesThatOneClientRevokesTogetherAreOneEvent(t *testing.T) {
+	var w Witness
+	got := ""
+	for i := range 30 {
+		r := &wire.Request{Other: &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: 1}}}
+		r.Caller.Host = "10.0.0.9"
+		got += shown(&w, r, deleted(fmt.Sprint("/services/", i), 1))
+	}
+	if got != "10.0.0.9 revoked at least 10 leases at once, which deleted keys under /services/." {
+		t.Errorf("got %q", got)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -174,6 +175,7 @@ func (c *conn) end(err error) {
 	var breach *connError
 	told := errors.As(err, &breach)
 	c.mu.Lock()
+	reset := len(c.streams) > 0 && errors.Is(err, syscall.ECONNRESET)
 	if told {
 		c.out = appendGoAway(c.out, c.lastID, breach.code, breach.text)
 	}
@@ -192,6 +194,8 @@ func (c *conn) end(err error) {
 	if told {
 		c.report("protocol", breach.text)
 		c.sayFarewell()
+	} else if reset && c.srv.cfg.Reset != nil {
+		c.srv.cfg.Reset(c.nc.RemoteAddr())
 	}
 	c.abort()
 }

@@ -43,6 +43,8 @@ type Config struct {
 	// Ended is told why the server ends a connection, unless it is stopping. reason is "protocol", "keepalive",
 	// "stalled" or "diverted". It may be nil.
 	Ended func(client net.Addr, reason, detail string)
+	// Reset is told of a connection that the other end has reset while it had open calls. It may be nil.
+	Reset func(client net.Addr)
 	// Refused is told of a call that does not reach its handler, because it is too large or diverted. It must not block
 	// or keep ctx, and may be nil.
 	Refused func(ctx context.Context, method string, err error)

@@ -3,10 +3,14 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"path"
 	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/calls"
 	"sluice/internal/event"
+	"sluice/internal/text"
 	"sluice/server/internal/clientconn"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -29,10 +33,46 @@ func (s *Server) recordChange(ctx context.Context, list []members.Member, id uin
 	if i < 0 {
 		return
 	}
+	s.cfg.Events.Add(event.MemberChange(id, list[i].Name, list[i].PeerURLs, change, s.caller(ctx)))
+}
+
+// caller describes the client of a call within a sentence.
+func (s *Server) caller(ctx context.Context) string {
 	from := callerOf(ctx)
 	client := calls.Client{Certificate: from.Certificate, Host: from.Host}
-	if who, err := s.identity(ctx); err == nil { // the token may have expired during the change
+	if who, err := s.identity(ctx); err == nil { // the token may have expired during the call
 		client.User = who.User
 	}
-	s.cfg.Events.Add(event.MemberChange(id, list[i].Name, list[i].PeerURLs, change, client.String()))
+	return client.String()
+}
+
+// recordAdministration reports a successful call that changes access or alarms, or that starts a maintenance job.
+func (s *Server) recordAdministration(ctx context.Context, method string, request any) {
+	act, name := "called "+path.Base(method), ""
+	switch r := request.(type) {
+	case *pb.AlarmRequest:
+		if r.Action == pb.AlarmRequest_GET {
+			return
+		}
+		act = map[bool]string{true: "raised", false: "disarmed"}[r.Action == pb.AlarmRequest_ACTIVATE] +
+			" the alarm " + r.Alarm.String()
+	case *pb.DefragmentRequest, *pb.SnapshotRequest, *pb.HashKVRequest, *pb.HashRequest:
+		act += " on " + event.Member
+	case *pb.MoveLeaderRequest, *pb.DowngradeRequest, *pb.AuthEnableRequest, *pb.AuthDisableRequest:
+	case *pb.AuthUserAddRequest, *pb.AuthUserDeleteRequest, *pb.AuthUserChangePasswordRequest,
+		*pb.AuthUserRevokeRoleRequest, *pb.AuthRoleAddRequest, *pb.AuthRoleGrantPermissionRequest:
+		name = r.(interface{ GetName() string }).GetName()
+	case *pb.AuthRoleDeleteRequest, *pb.AuthRoleRevokePermissionRequest:
+		name = r.(interface{ GetRole() string }).GetRole()
+	case *pb.AuthUserGrantRoleRequest:
+		name = r.User
+	default:
+		return
+	}
+	client := s.caller(ctx)
+	e := event.Act(event.Administration, client, "%s.", act).Repeatable(client + act)
+	if name != "" {
+		e.Names = " for " + text.Printable(text.Clip(name))
+	}
+	s.cfg.Events.Add(e)
 }

@@ -161,7 +161,7 @@ func (s *maintenanceServer) catchUpForSnapshot(ctx context.Context) error {
 // meanwhile and in the end waits for it, a client that stops reading loses its connection.
 //
 // Rule: contract/client-api.md section 11.4.
-func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
+func (s *maintenanceServer) Snapshot(r *pb.SnapshotRequest, ss grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
 	ctx := ss.Context()
 	admitted, err := s.pinUser(ctx)
 	if err != nil {
@@ -170,6 +170,7 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 	if err := s.adminOr(ctx, s.cfg.BackupRole); err != nil {
 		return err
 	}
+	s.recordAdministration(ctx, "Snapshot", r)
 	if err := s.catchUpForSnapshot(ctx); err != nil {
 		return err
 	}

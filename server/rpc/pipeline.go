@@ -121,6 +121,7 @@ func (s *Server) unary(
 	if err != nil {
 		return nil, err
 	}
+	s.recordAdministration(ctx, m.name, req)
 	return resp, nil
 }
 

@@ -52,6 +52,7 @@ func TestHistoryKeepsALeadersDeathThroughRestartsAndADamagedFile(t *testing.T) {
 		`On m2, mailbox-propose was changed from 4096 to 99 by socket`, `On m2, admission-shares was changed by socket`,
 	}
 	awaitHistory(t, third, lastHour, append(patterns, `No history from m1`)...)
+	awaitHistory(t, third, []string{"--at", "1s"}, `PROBLEM: m1 is not connected`, `Advice: m1 is not connected`)
 	check(t, third.Stop())
 	awaitHistory(t, second, lastHour, append(patterns, `No history from m1 and m3`)...)
 	check(t, second.Stop())
@@ -62,7 +63,9 @@ func TestHistoryKeepsALeadersDeathThroughRestartsAndADamagedFile(t *testing.T) {
 	for _, d := range c.Members {
 		out := awaitHistory(t, d, lastHour, append(patterns, `m1 started Sluice \S+ after a crash`, `m2 is stopping`)...)
 		worst := regexp.MustCompile(`min: m1 is not connected[^']*'(.*)'`).FindStringSubmatch(out)[1]
-		awaitHistory(t, d, []string{"--at", worst}, `PROBLEM: m1 is not connected`, `Advice: m1 is not connected`)
+		// Only m2's record is left. Its advice begins with the lost quorum if it has looked after m3's stop.
+		awaitHistory(t, d, []string{"--at", worst}, `PROBLEM: m1 is not connected`,
+			`Advice: (There is no leader.* - )?m1 is not connected`)
 	}
 	wantSluiceError(t, "no member has a record", "status", "--data-dir", third.Dir, "--at", "2h")
 }

@@ -21,6 +21,9 @@ type Trouble struct {
 	Seen []int `json:"seen_s,omitempty"`
 }
 
+// Misconfigured is the Cause of a member that runs, but that its peers cannot accept. No planned stop explains that.
+const Misconfigured = "misconfigured"
+
 // Role says why a Trouble names a client that it does not blame.
 type Role string
 

@@ -124,6 +124,9 @@ func (m minute) refusals() []report.Trouble {
 
 func (m minute) rejections() []report.Trouble {
 	rejected, many := calls.ManyRejected(m.record)
+	const ownErrorsMin = 10 // other clients' calls must not hide that one client is locked out
+	worst := m.mostErrors()
+	many = many || min(rejected.Count, worst.Amount) >= max(ownErrorsMin, worst.Calls/2)
 	if !many || rejected.Name == string(calls.ReadLimit) {
 		return nil
 	}

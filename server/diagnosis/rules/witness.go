@@ -48,8 +48,11 @@ func Witnessed(c *report.Cluster) []condition.Condition {
 	found := slices.DeleteFunc(slices.Clone(c.Findings), func(f condition.Condition) bool {
 		return f.Kind == condition.Unreachable && slices.Contains(unreached, f.Member) || f.Kind == condition.NoLeader
 	})
-	return slices.Insert(found, 0, condition.NoLeader.Bad("%s does not reach a majority of the members.",
-		status{c}.self().Title()).See("lost-quorum"))
+	how := "does not reach a majority of the members"
+	if !slices.ContainsFunc(c.Members, func(m report.Member) bool { return m.Failure != "" }) {
+		how += " although it is connected to them, as when the network drops large packets or all of them"
+	}
+	return slices.Insert(found, 0, condition.NoLeader.Bad("%s %s.", status{c}.self().Title(), how).See("lost-quorum"))
 }
 
 // Faults returns the troubles that some findings of a report are. They have no Seen.
@@ -66,6 +69,8 @@ func Faults(r report.Report, found []condition.Condition) (list []report.Trouble
 			f.Kind == condition.Slow && f.Level == condition.Warn, // the calls show whether one delay has mattered
 			f.Kind == condition.Undelivered && f.Rank == 0:        // the client may just have died
 			continue
+		case f.Kind == condition.Unreachable && respondsWrongly(r.Cluster.Member(f.Member)):
+			t.Cause = report.Misconfigured
 		case f.Kind == condition.PrefixQuota && f.Level == condition.Bad:
 			t.Rank = report.Stopped
 		case strings.HasPrefix(f.Text, volumeAlarmText): // any program may have filled the volumes
@@ -82,6 +87,12 @@ func Faults(r report.Report, found []condition.Condition) (list []report.Trouble
 		list = append(list, t)
 	}
 	return list
+}
+
+// respondsWrongly reports whether a server runs at a member's address, but cannot be its peer.
+func respondsWrongly(m *report.Member) bool {
+	return m != nil && slices.ContainsFunc([]string{"another cluster", "incompatible", "certificate", "TLS"},
+		func(word string) bool { return strings.Contains(m.Failure, word) })
 }
 
 // mainWriter returns the client that has written the most bytes through one member.

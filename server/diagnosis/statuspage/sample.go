@@ -92,9 +92,8 @@ func symptomsOf(oldest, before, now *counters.Counters) (found Symptoms) {
 	}
 	mean := func(from, to metrics.Timing) float64 { return to.Add(from, -1).Mean() }
 	record := now.Calls.Since(before.Calls)
-	_, rejected := calls.ManyRejected(record)
 	add(SlowCalls, record.Troubled())
-	add(Rejections, rejected || record.Conflicts > max(record.Writes/2, 10))
+	add(Rejections, record.Total(calls.Rejected).Count > 0 || record.Conflicts > max(record.Writes/2, 10))
 	add(Delays, mean(before.Requests(), now.Requests()) > 2*mean(oldest.Requests(), before.Requests())+delayMin)
 	add(LateEvents, now.Behind > before.Behind ||
 		mean(before.Mailboxes["watch"].Timing, now.Mailboxes["watch"].Timing) > lateMin)

@@ -3,17 +3,20 @@ package daemon
 import (
 	"errors"
 	"os"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
 	"sluice/internal/event"
+	"sluice/runtime/settings"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/repair"
 	"sluice/server/config"
 	"sluice/server/diagnosis/rules"
 	"sluice/server/internal/daemon/crashes"
+	"sluice/server/internal/redact"
 )
 
 func (d *Daemon) recordStart() {
@@ -24,14 +27,34 @@ func (d *Daemon) recordStart() {
 		after = ", after a crash"
 	}
 	start := event.New(event.Start, "{member} started Sluice %s%s.", config.Own, after)
-	if _, missing := os.Stat(d.incidentsDir()); missing != nil && d.initialized && after == "" {
-		start.Planned = event.Member // it takes over from etcd, which has announced no stop
+	if _, missing := os.Stat(d.incidentsDir()); missing != nil && after == "" {
+		start.Text = strings.TrimSuffix(start.Text, ".") + " without data."
+		if d.initialized {
+			start = event.New(event.Start, "{member} started Sluice %s at revision %d, on data that was restored from a "+
+				"snapshot, or that etcd or an older Sluice has left.", config.Own, memberAdapter{d.member}.Revision())
+			start.Planned = event.Member // etcd has announced no stop
+		}
 	}
 	d.events.Add(start)
+	if e, changed := d.incidents.NoteSettings(givenSettings(d.cfg)); changed {
+		d.events.Add(e)
+	}
 	if err != nil {
 		d.log.Warn("cannot record the start, so a crash loop may go unreported", zap.Error(err))
 	}
 	d.conditions.Probe("crashes", func() []condition.Condition { return rules.Crashes(starts, time.Now()) })
+}
+
+// givenSettings returns the settings that are not at their defaults, apart from secrets and those for the first start.
+func givenSettings(c *config.Config) map[string]string {
+	given := map[string]string{}
+	for s := range settings.All() {
+		if c.Origin(s.Name) != settings.FromDefault && !s.Secret && !strings.HasPrefix(s.Name, "initial-") {
+			value, _ := c.Effective(s.Name)
+			given[s.Name] = redact.Value(s.Name, value)
+		}
+	}
+	return given
 }
 
 // recordStop takes the error with which the member has ended. A failure counts as a crash.

@@ -160,7 +160,8 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming, Diverter: s.cfg.Diverter,
 		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
 		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests, OpenEnded: drain.OpenEnded,
-		Ended:   newEndings(s.cfg.Registry, s.cfg.Logger).record,
+		Ended:   newEndings(s.cfg.Registry, s.cfg.Logger, s.cfg.Tracer).record,
+		Reset:   (&resets{log: s.cfg.Logger}).record,
 		Invalid: func(err error) { unserved.Invalid(s.cfg.Tracer, err) },
 		Refused: func(ctx context.Context, method string, err error) {
 			s.cfg.Audit.Refused(ctx, method, err)
