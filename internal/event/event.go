@@ -34,7 +34,8 @@ const (
 	Compaction Kind = "compaction"
 	// Administration is a call that changes access or alarms, or that starts a maintenance job.
 	Administration Kind = "administration"
-	Logged         Kind = "log" // a warning or an error in a member's log
+	Lock           Kind = "lock" // a wait for one that was given up
+	Logged         Kind = "log"  // a warning or an error in a member's log
 )
 
 // Member stands for the member's name in a text, because most components do not know it.

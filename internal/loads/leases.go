@@ -74,6 +74,14 @@ func (l *Leases) Hold(id int64, by calls.Client) {
 	}
 }
 
+// Holder returns the client that has last granted or renewed a lease through this member.
+func (l *Leases) Holder(id int64) (_ calls.Client, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h, known := l.holders[id]
+	return h.Client, known
+}
+
 // prune forgets the leases that have ended, and samples more of the new ones if there is room. It calls live without
 // the lock, so that no renewal waits for it.
 func (l *Leases) prune(live func(id int64) bool) {

@@ -3,8 +3,10 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -74,5 +76,20 @@ func (s *Server) recordAdministration(ctx context.Context, method string, reques
 	if name != "" {
 		e.Names = " for " + text.Printable(text.Clip(name))
 	}
+	s.cfg.Events.Add(e)
+}
+
+// recordLockWait reports a client that has given up waiting for a lock. A shorter wait was only an attempt.
+func (s *Server) recordLockWait(ctx context.Context, waited time.Duration, key []byte, lease int64) {
+	if waited < time.Second {
+		return
+	}
+	by := fmt.Sprintf("the lease %016x", lease)
+	if client, known := s.loads.Leases.Holder(lease); known {
+		by = client.String() + " with " + by
+	}
+	e := event.Act(event.Lock, s.caller(ctx), "gave up after waiting %s for a lock that was held by %s.",
+		text.Duration(waited), by)
+	e.Names = ", as " + text.Printable(text.Clip(key))
 	s.cfg.Events.Add(e)
 }

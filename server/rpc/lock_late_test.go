@@ -73,7 +73,7 @@ func (s *delayingStore) deliver(q *queueTest) {
 // releaseCalls release the key m/1, which was created at the given revision.
 var releaseCalls = map[string]func(ctx context.Context, store concurrency.Store, created int64) error{
 	"unlock": func(ctx context.Context, store concurrency.Store, _ int64) error {
-		_, err := concurrency.NewLockServer(store, zap.NewNop()).Unlock(ctx, &lockpb.UnlockRequest{Key: []byte("m/1")})
+		_, err := concurrency.NewLockServer(store, zap.NewNop(), nil).Unlock(ctx, &lockpb.UnlockRequest{Key: []byte("m/1")})
 		return err
 	},
 	"resign": func(ctx context.Context, store concurrency.Store, created int64) error {

@@ -21,7 +21,7 @@ type queueCall func(ctx context.Context, store concurrency.Store, lease int64, v
 var queueCalls = map[string]queueCall{"lock": lockDirectly, "campaign": campaignDirectly}
 
 func lockDirectly(ctx context.Context, store concurrency.Store, lease int64, _ string) error {
-	server := concurrency.NewLockServer(store, zap.NewNop())
+	server := concurrency.NewLockServer(store, zap.NewNop(), nil)
 	_, err := server.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: lease})
 	return err
 }

@@ -17,7 +17,7 @@ func (uniqueKeys) UniqueLockKeys() bool { return true }
 
 func lockKey(ctx context.Context, store concurrency.Store, name string, lease int64) (string, error) {
 	request := &lockpb.LockRequest{Name: []byte(name), Lease: lease}
-	r, err := concurrency.NewLockServer(store, zap.NewNop()).Lock(ctx, request)
+	r, err := concurrency.NewLockServer(store, zap.NewNop(), nil).Lock(ctx, request)
 	return string(r.GetKey()), err
 }
 

@@ -121,7 +121,7 @@ func (s *Server) register(g grpc.ServiceRegistrar) {
 		{&pb.Cluster_ServiceDesc, &clusterServer{Server: s}},
 		{&pb.Maintenance_ServiceDesc, &maintenanceServer{Server: s}},
 		{&pb.Auth_ServiceDesc, &authServer{Server: s}},
-		{&lockpb.Lock_ServiceDesc, concurrency.NewLockServer(localStore{s}, s.logger)},
+		{&lockpb.Lock_ServiceDesc, concurrency.NewLockServer(localStore{s}, s.logger, s.recordLockWait)},
 		{&electionpb.Election_ServiceDesc, concurrency.NewElectionServer(localStore{s}, s.logger)},
 		{&healthpb.Health_ServiceDesc, s.state.Health},
 	} {

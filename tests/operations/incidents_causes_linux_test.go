@@ -3,10 +3,14 @@
 package operations
 
 import (
+	"context"
+	"os"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"sluice/server/rpc/lockpb"
 	"sluice/tests/testkit"
 )
 
@@ -29,4 +33,30 @@ func TestHistoryNamesAdministratorsChangedFlagsAndTheReasonOfAFailure(t *testing
 	awaitHistory(t, leader, lastHour, `m1 started Sluice \S+ without data`, `127.0.0.1 called RoleAdd for readers`,
 		`127.0.0.1 called Defragment on m1`, `m2 started with a change of max-concurrent-streams: 77 instead of the default`,
 		`m3 cannot go on, and stops: stage .*file too large`)
+}
+
+func TestHistoryNamesALockHolderAndAMemberThatCannotStart(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, testkit.Sluice(t), testkit.Sluice(t), testkit.Sluice(t))
+	leader, emptied := c.Members[0], c.Members[1]
+	makeLeader(t, "", c, leader)
+	client := connect(t, "", leader)
+	lock := func(timeout time.Duration) error {
+		lease, err := client.Grant(bounded(t), 600)
+		check(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		request := &lockpb.LockRequest{Name: []byte("/locks/job"), Lease: int64(lease.ID)}
+		return errOf(lockpb.NewLockClient(client.ActiveConnection()).Lock(ctx, request))
+	}
+	check(t, lock(time.Minute))
+	if lock(5*time.Second) == nil {
+		t.Fatal("the lock has two holders")
+	}
+
+	check(t, emptied.Stop())
+	check(t, os.RemoveAll(emptied.Dir))
+	check(t, emptied.Spawn())
+	awaitHistory(t, leader, lastHour, `for a lock that was held by 127.0.0.1 with the lease \w+, as /locks/job/`,
+		`m2 cannot start: member \w+ has already been bootstrapped`, `for \d min: m2 is not connected`)
 }

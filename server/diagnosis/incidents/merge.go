@@ -132,6 +132,8 @@ func plannedAbsences(events []event.Event) (list []absence) {
 			if e.Kind == event.Start && strings.HasPrefix(e.Text, a.member+" started ") && e.At.Before(a.to) {
 				list[i].to = e.At.Add(rejoinMax)
 				list = append(list, absence{"", before, list[i].to})
+			} else if e.Text == a.member+" cannot start." && e.At.Before(a.to) {
+				list[i].to = e.At
 			}
 		}
 		switch {

@@ -163,6 +163,7 @@ func (d *Daemon) open(ctx context.Context) error {
 	member.Tokens, member.AwaitReaders, member.OwnsProcess = tokens, d.AwaitReaders, d.OwnsProcess
 	if d.member, err = runtime.New(ctx, member); err != nil {
 		d.logStartError("bootstrap failed", err)
+		d.tellOfFailedStart(ctx, err)
 		return err
 	}
 	if err := d.buildServices(ctx); err != nil {

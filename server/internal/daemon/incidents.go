@@ -1,21 +1,16 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
-	"io"
 	"net/http"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"sluice/internal/datadir"
 	"sluice/internal/event"
-	"sluice/internal/text"
 	"sluice/server/diagnosis/incidents"
 	"sluice/server/diagnosis/statuspage"
 	"sluice/server/diagnosis/top"
-	"sluice/server/internal/redact"
 	"sluice/tracing/metrics"
 )
 
@@ -70,25 +65,9 @@ func (d *Daemon) recordIncidents(ctx context.Context) {
 
 func (d *Daemon) stopEvent() event.Event {
 	if err := d.member.Err(); !isOrderly(err) {
-		reason, _, _ := strings.Cut(redact.Text(err.Error()), "; ") // the remedy follows, and is in the log
-		e := event.New(event.Stop, "{member} cannot go on, and stops.")
-		e.Names = ": " + text.Printable(text.Clip(reason))
-		return e
+		return failureEvent("{member} cannot go on, and stops.", err)
 	}
 	return event.New(event.Stop, "{member} is stopping.")
-}
-
-// callAfterFailure reaches a peer after the member has failed and taken its transport down. Its own disk may be unable
-// to keep the reason.
-func (d *Daemon) callAfterFailure(ctx context.Context, id uint64, name string, request []byte) ([]byte, error) {
-	m, _ := d.member.Tables().Members.Get(id)
-	url := cmp.Or(m.PeerURLs...)
-	response, err := d.newRepairTransport().Request(ctx, d.member.ClusterID(), d.member.MemberID(), url, name, request)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = response.Close() }()
-	return io.ReadAll(io.LimitReader(response, peerCallBytesMax))
 }
 
 func (d *Daemon) standing() incidents.Standing {

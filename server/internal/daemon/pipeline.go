@@ -39,7 +39,7 @@ func (d *Daemon) newPipeline() *statuspage.Pipeline {
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
 		Ask: func(ctx context.Context, id uint64, request []byte) ([]byte, error) {
 			if d.member.Err() != nil {
-				return d.callAfterFailure(ctx, id, pipelineCall, request)
+				return d.callAfterFailure(ctx, id, request)
 			}
 			response, err := d.transport.Call(ctx, id, pipelineCall, request)
 			if errors.Is(err, peer.ErrNotSluice) {

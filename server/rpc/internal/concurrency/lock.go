@@ -3,6 +3,7 @@ package concurrency
 import (
 	"context"
 	"errors"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -15,17 +16,22 @@ var errSessionExpired = errors.New("mutex: session is expired")
 type lockServer struct {
 	lockpb.UnimplementedLockServer
 	*queue
+	gaveUp GaveUp
 }
 
-// NewLockServer returns the Lock service on top of store.
-func NewLockServer(store Store, logger *zap.Logger) lockpb.LockServer {
-	return &lockServer{queue: &queue{store: store, logger: logger}}
+// GaveUp is told of a call that has ended while it waited. key and lease held the lock when the wait began.
+type GaveUp func(ctx context.Context, waited time.Duration, key []byte, lease int64)
+
+// NewLockServer returns the Lock service on top of store. gaveUp may be nil.
+func NewLockServer(store Store, logger *zap.Logger, gaveUp GaveUp) lockpb.LockServer {
+	return &lockServer{queue: &queue{store: store, logger: logger}, gaveUp: gaveUp}
 }
 
 // Lock blocks until the caller's lease holds the named lock.
 func (s *lockServer) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
 	p, err := s.acquire(ctx, claim{
 		name: r.Name, lease: r.Lease, lock: true, unique: s.store.UniqueLockKeys(), lost: errSessionExpired,
+		gaveUp: s.gaveUp,
 	})
 	if err != nil {
 		return nil, s.status(ctx, err)
