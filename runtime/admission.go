@@ -1,7 +1,7 @@
 package runtime
 
 import (
-	"sluice/runtime/workers/quota"
+	"sluice/runtime/quota"
 	"sluice/runtime/workers/system"
 	"sluice/stages/apply/auth"
 )

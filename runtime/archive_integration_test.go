@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/offline/archive/replay"
-	"sluice/runtime/workers/archive"
+	"sluice/runtime/backup/archive"
+	"sluice/runtime/backup/archive/replay"
 	"sluice/stages/wire"
 )
 

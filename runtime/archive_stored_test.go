@@ -7,7 +7,7 @@ import (
 	"path"
 	"testing"
 
-	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/backup/archive/replay"
 	"sluice/tests/testkit/bubble"
 )
 

@@ -13,9 +13,9 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/runtime/offline/archive/replay"
-	"sluice/runtime/offline/restore"
-	"sluice/runtime/workers/archive"
+	"sluice/runtime/backup/archive"
+	"sluice/runtime/backup/archive/replay"
+	"sluice/runtime/restore"
 	"sluice/runtime/workers/fence"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

@@ -1,9 +1,9 @@
 package runtime
 
 import (
+	"sluice/runtime/backup/restorable"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/join"
-	"sluice/runtime/start/restorable"
 	"sluice/runtime/workers/space"
 	"sluice/stages/apply/members"
 )

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/periodic"
-	"sluice/runtime/offline/usage"
+	"sluice/runtime/quota/usage"
 	"sluice/runtime/start/compare"
 	"sluice/runtime/workers"
 	"sluice/runtime/workers/announce"

@@ -22,7 +22,7 @@
 //
 // open.go has the steps of a start. member.go builds the stages, components.go the workers around them, and
 // admission.go the chain that admits a write. wiring.go has the table of the other loops that the member supervises,
-// with their edges and the start order; both Start and Edges read it. server/internal/daemon starts further goroutines,
+// with their edges and the start order; both Start and Edges read it. server/daemon starts further goroutines,
 // such as the listeners and the compactor. internal/datadir lists the files that a member adds to etcd's. The logic
 // lives in the packages below. start has whatever precedes serving:
 //
@@ -71,7 +71,7 @@
 //  2. Give it a meter in newMeters and meters.all, build it in Member.build, and connect it in adapters.go. Add its
 //     mailbox as package mailboxes describes, and its Gates to Member.meterGates. Declare its edges in stages.go, and
 //     give it a place in stageLoops and in Member.drain.
-//  3. Add it to words.js and map.js in server/diagnosis/statuspage/page, and to section 1 of design.md.
+//  3. Add it to words.js and map.js in server/features/diagnosis/statuspage/page, and to section 1 of design.md.
 //  4. For a span, follow Persist through package tracing: Trails, Story, parts.go, spans_stages.go and verdict.go. Map
 //     its verdict in internal/cause. No test notices a missing span, so add one to tests/observe.
 //

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice/runtime/acts"
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/restore"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/notice"
 	"sluice/runtime/start/retired"

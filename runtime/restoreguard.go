@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/restore"
 	"sluice/stages/apply/members"
 )
 

@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/offline/usage"
+	"sluice/runtime/quota/usage"
 	"sluice/stages/apply"
 )
 

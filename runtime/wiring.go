@@ -61,7 +61,7 @@ func latest(to, what string) Edge { return Edge{To: to, What: what, Full: mailbo
 // It lists the loops that the member supervises, not every goroutine of the process:
 //
 //   - A loop may start goroutines of its own, such as propose's forwarder or those of a peer connection.
-//   - server/internal/daemon starts the listeners, the compactor for --auto-compaction-retention, the tracer, the
+//   - server/daemon starts the listeners, the compactor for --auto-compaction-retention, the tracer, the
 //     diagnosis and a few monitors.
 
 // stageLoops returns the stages, whose rows are in stages.go, and the loops that serve them. They are in start order,

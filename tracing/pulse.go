@@ -13,7 +13,7 @@ import (
 // itself, later: its clock has gone on, and it has not.
 
 const (
-	// pulseEvery also bounds the time without preemption: see package server/internal/daemon/socket.
+	// pulseEvery also bounds the time without preemption: see package server/conn/socket.
 	pulseEvery = periodic.Step
 	// pulseLate is how long after the one before a beat may come before the time between is told of.
 	pulseLate = 2 * pulseEvery

@@ -13,7 +13,7 @@ import (
 	"sluice/bench/report/term"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
-	history "sluice/server/diagnosis/incidents"
+	history "sluice/server/features/diagnosis/incidents"
 	"sluice/tests/testkit/trials"
 )
 

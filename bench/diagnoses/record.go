@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 // requestsKept is the number of slow requests whose evidence a trial keeps.

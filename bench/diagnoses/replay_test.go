@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/rules"
+	"sluice/server/features/diagnosis/rules"
+	"sluice/server/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/trials"
 )

@@ -8,7 +8,7 @@ import (
 
 	"sluice/internal/cause"
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 	"sluice/tests/testkit/trials"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 	"sluice/tests/testkit/trials"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sluice/bench/launch"
 	"sluice/bench/process"
 	"sluice/server/cli/tune"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 const runTimeout = time.Minute

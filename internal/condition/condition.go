@@ -10,7 +10,7 @@
 //  1. Declare its kind in kinds.go, and give it a section in docs/runbooks.md.
 //  2. Call Report or Probe on the member's [Set]: env.Conditions in a worker, d.conditions in the daemon.
 //  3. Add a row to tests/browser/faults_test.go, with the alert SluiceWarning or SluiceProblem.
-//  4. Run go generate ./server/internal/daemon.
+//  4. Run go generate ./server/daemon.
 package condition
 
 import (

@@ -22,8 +22,8 @@
 //     [Refusals].
 //  2. In a stage, Set the number of waiting items on a mailbox.Gate, and return that from the stage's Gates. In a
 //     handler, call Trip.BeginWait, and register the gate with Metrics.AddGate.
-//  3. List it in limits, requestGates or notedGates of server/diagnosis/rules, and run the tests that package mailboxes
-//     names.
+//  3. List it in limits, requestGates or notedGates of server/features/diagnosis/rules, and run the tests that
+//     package mailboxes names.
 package gates
 
 import "sluice/internal/mailboxes"

@@ -15,13 +15,13 @@
 //  4. For a new setting, add a Spec to runtime/settings/table_pipeline.go, with the Type Messages, Min "1", Max
 //     countMax, Tunable, a Help and no Field. Its Default is the capacity from step 2. Run
 //     go generate ./server/config ./deploy.
-//  5. List that setting in server/diagnosis/rules: in limits if raising it can speed up requests, otherwise in
+//  5. List that setting in server/features/diagnosis/rules: in limits if raising it can speed up requests, otherwise in
 //     notedGates.
 //
 // Then run these tests, whose failures name what is missing:
 //
 //	go test -run 'Mailbox|Gate|Edge|ReferencePage' ./internal/mailboxes ./runtime ./runtime/settings ./tracing \
-//	  ./server/config ./server/diagnosis/rules ./server/internal/daemon
+//	  ./server/config ./server/features/diagnosis/rules ./server/daemon
 package mailboxes
 
 import (

@@ -8,9 +8,9 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
-	"sluice/runtime/offline/archive/store"
+	"sluice/runtime/backup/archive"
+	"sluice/runtime/backup/archive/store"
 	"sluice/runtime/start/bootstrap"
-	"sluice/runtime/workers/archive"
 	"sluice/stages/apply/members"
 )
 

@@ -10,9 +10,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/datadir"
-	"sluice/runtime/offline/archive/store"
+	"sluice/runtime/backup"
+	"sluice/runtime/backup/archive/store"
 	"sluice/runtime/settings"
-	"sluice/runtime/workers/backup"
 )
 
 // Backups builds the worker that takes periodic backups.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"sluice/internal/condition"
-	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/backup/archive/replay"
+	"sluice/runtime/backup/restorable"
 	"sluice/runtime/start/join"
-	"sluice/runtime/start/restorable"
 	"sluice/runtime/workers/announce"
 )
 

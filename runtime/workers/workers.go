@@ -28,10 +28,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/runtime/backup/archive"
+	"sluice/runtime/backup/restorable"
 	"sluice/runtime/start/join"
-	"sluice/runtime/start/restorable"
 	"sluice/runtime/workers/announce"
-	"sluice/runtime/workers/archive"
 	"sluice/runtime/workers/autodefrag"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/repair"

@@ -15,12 +15,12 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/httpmethod"
-	"sluice/runtime/offline/usage"
+	"sluice/runtime/quota/usage"
 	"sluice/runtime/settings"
-	"sluice/server/diagnosis/report"
-	"sluice/server/internal/browser"
-	"sluice/server/internal/caller"
-	"sluice/server/internal/privilege/hide"
+	"sluice/server/access/browser"
+	"sluice/server/access/caller"
+	"sluice/server/access/privilege/hide"
+	"sluice/server/report"
 )
 
 // Path is where the settings are.

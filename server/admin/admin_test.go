@@ -16,7 +16,7 @@ import (
 
 	"sluice/internal/datadir"
 	"sluice/runtime/settings"
-	"sluice/server/internal/adminsocket"
+	"sluice/server/admin/adminsocket"
 )
 
 // bench is the handlers over one setting.

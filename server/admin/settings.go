@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/audit"
+	"sluice/server/features/audit"
 )
 
 // Query parameters of Path. Both may be repeated. A member that reports no settings.Value.Restart supports neither.

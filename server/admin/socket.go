@@ -5,7 +5,7 @@ import (
 	"net"
 	"strings"
 
-	"sluice/server/internal/audit"
+	"sluice/server/features/audit"
 )
 
 type callerKey struct{}

@@ -13,13 +13,13 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime/settings"
+	"sluice/server/access/redact"
 	"sluice/server/config"
-	"sluice/server/internal/audit"
-	"sluice/server/internal/daemon"
-	"sluice/server/internal/daemon/joining"
-	"sluice/server/internal/memory"
-	"sluice/server/internal/redact"
+	"sluice/server/daemon"
+	"sluice/server/daemon/joining"
+	"sluice/server/features/audit"
 	"sluice/server/logging"
+	"sluice/server/memory"
 )
 
 // checkConfig implements --check-config. Settings and passed checks go to stdout, warnings and errors to stderr. It

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/daemon"
+	"sluice/server/daemon"
 )
 
 // checkOutput runs --check-config, and returns its output with single spaces.

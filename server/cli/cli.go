@@ -12,9 +12,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/server/admin/adminclient"
 	"sluice/server/cli/charthook"
 	"sluice/server/config"
-	"sluice/server/internal/adminclient"
 	"sluice/server/logging"
 )
 

@@ -10,12 +10,12 @@ import (
 	"sluice/server/cli/doctor"
 	"sluice/server/cli/gateway"
 	"sluice/server/cli/restore"
-	"sluice/server/cli/status"
 	"sluice/server/cli/top"
 	"sluice/server/cli/tune"
 	"sluice/server/cli/undo"
 	"sluice/server/cli/usage"
-	"sluice/server/internal/daemon"
+	"sluice/server/daemon"
+	"sluice/server/features/diagnosis/status"
 	"sluice/server/proxy"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/cli/manual"
 	"sluice/server/cli/tune"
-	"sluice/server/internal/flagdoc"
+	"sluice/server/config/flagdoc"
 	"sluice/server/logging"
 )
 

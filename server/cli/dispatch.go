@@ -8,9 +8,9 @@ import (
 
 	"github.com/agnivade/levenshtein"
 
+	"sluice/server/access/redact"
 	"sluice/server/cli/manual"
 	"sluice/server/config"
-	"sluice/server/internal/redact"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
-	"sluice/server/internal/daemon"
-	"sluice/server/internal/memory"
+	"sluice/server/daemon"
+	"sluice/server/memory"
 )
 
 const (

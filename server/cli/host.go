@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"sluice/server/config"
-	"sluice/server/internal/daemon"
+	"sluice/server/daemon"
 )
 
 // A member needs a file descriptor limit above fdLimitMin.

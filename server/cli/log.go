@@ -12,8 +12,8 @@ import (
 	"sluice/runtime/start/retired"
 	"sluice/runtime/workers/leadership"
 	"sluice/server/config"
+	"sluice/server/daemon"
 	"sluice/server/discovery"
-	"sluice/server/internal/daemon"
 	"sluice/server/logging"
 	"sluice/stages/apply/backend"
 )

@@ -17,9 +17,9 @@ import (
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/repair"
 	"sluice/server/config"
-	"sluice/server/internal/daemon"
-	"sluice/server/internal/serving"
+	"sluice/server/daemon"
 	"sluice/server/logging"
+	"sluice/server/serving"
 )
 
 // failedGrace is how long a failed member waits for error responses to reach its clients.

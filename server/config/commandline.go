@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/flagdoc"
-	"sluice/server/internal/redact"
+	"sluice/server/access/redact"
+	"sluice/server/config/flagdoc"
 )
 
 // The flags that are not settings.

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/redact"
+	"sluice/server/access/redact"
 )
 
 const emptyVariable = "it is empty, so the default applies"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice/server/internal/flagdoc"
+	"sluice/server/config/flagdoc"
 )
 
 // The feature gates of etcd 3.7.

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/redact"
+	"sluice/server/access/redact"
 )
 
 // fileURLError is a bad URL in the file: etcd prints it as a plain line, outside the log.

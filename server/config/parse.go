@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/flagdoc"
-	"sluice/server/internal/redact"
+	"sluice/server/access/redact"
+	"sluice/server/config/flagdoc"
 )
 
 // Input is what Parse looks at.

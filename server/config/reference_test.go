@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/flagdoc"
+	"sluice/server/config/flagdoc"
 )
 
 //go:generate go test -run TestReferencePageIsCurrent -rewrite

@@ -7,7 +7,7 @@ import (
 	"github.com/agnivade/levenshtein"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/flagdoc"
+	"sluice/server/config/flagdoc"
 )
 
 // candidate is a name that a mistyped one may stand for.

@@ -6,10 +6,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
-	"sluice/runtime/shares"
-	"sluice/server/internal/flagdoc"
-	"sluice/server/internal/memory"
+	"sluice/server/config/flagdoc"
+	"sluice/server/memory"
 )
 
 // CheckFlag reports whether the daemon has a flag of this name and whether value fits its type and bounds. It does

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"sluice/runtime/settings"
-	"sluice/server/internal/browser"
+	"sluice/server/access/browser"
 )
 
 // tuneValue collects settings, several to a flag or one to each.

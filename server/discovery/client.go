@@ -8,7 +8,7 @@ import (
 
 	"sluice/internal/connflags"
 	"sluice/server/config"
-	"sluice/server/internal/tlsconfig"
+	"sluice/server/conn/tlsconfig"
 )
 
 // Client returns what connects a Registry with the service that d names.

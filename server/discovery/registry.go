@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/sleep"
+	"sluice/server/access/redact"
 	"sluice/server/config"
-	"sluice/server/internal/redact"
 )
 
 // Why a member cannot found a cluster by a token.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/server/config"
-	"sluice/server/internal/daemon/joining"
+	"sluice/server/daemon/joining"
 )
 
 // Cluster is a group of members in the order of their configurations. To restart one, close it and replace the element.

@@ -14,7 +14,7 @@ import (
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/repair"
 	"sluice/server/config"
-	"sluice/server/internal/daemon"
+	"sluice/server/daemon"
 )
 
 var (

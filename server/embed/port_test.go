@@ -23,7 +23,7 @@ import (
 func TestNoDescriptorIsRegisteredGlobally(t *testing.T) {
 	check := func(file protoreflect.FileDescriptor) bool {
 		if options, _ := file.Options().(*descriptorpb.FileOptions); strings.HasPrefix(options.GetGoPackage(), "sluice/") {
-			t.Errorf("%s is in the global registry: apply server/internal/protofile/unregister.sed", file.Path())
+			t.Errorf("%s is in the global registry: apply server/rpc/protofile/unregister.sed", file.Path())
 		}
 		return true
 	}

@@ -45,5 +45,5 @@
 //
 // A unary call without exactly one valid message gets the response of etcd, whose grpc-go is older.
 //
-// Rule: RFC 9113, RFC 7541, gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md); package server/internal/transport.
+// Rule: RFC 9113, RFC 7541, gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md); package server/conn/transport.
 package h2

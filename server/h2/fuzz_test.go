@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/encoding"
 
 	"sluice/server/h2"
-	"sluice/server/internal/response"
+	"sluice/server/rpc/response"
 )
 
 // Whatever a client sends, the server neither panics nor hangs nor keeps a buffer, and all that it says is made of

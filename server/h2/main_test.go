@@ -30,7 +30,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"sluice/server/h2"
-	"sluice/server/internal/response"
+	"sluice/server/rpc/response"
 	"sluice/tests/testkit/wait"
 )
 

@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/server/access/redact"
 	"sluice/server/config"
-	"sluice/server/internal/logwriter"
-	"sluice/server/internal/redact"
+	"sluice/server/logging/logwriter"
 )
 
 // timeLayout has microseconds in the local zone, "Z" for UTC.

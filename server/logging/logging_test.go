@@ -22,7 +22,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
-	"sluice/server/internal/logwriter"
+	"sluice/server/logging/logwriter"
 	"sluice/tests/testkit/bubble"
 )
 

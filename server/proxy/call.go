@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )

@@ -14,8 +14,8 @@ import (
 
 	"sluice/internal/sockets"
 	"sluice/server/config"
-	"sluice/server/internal/tlsconfig"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/tlsconfig"
+	"sluice/server/conn/transport"
 )
 
 // clients is how clients reach the proxy, as the flags say.

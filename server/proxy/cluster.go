@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"sluice/internal/connflags"
-	"sluice/server/internal/tlsconfig"
+	"sluice/server/conn/tlsconfig"
 )
 
 // cluster is the way to the cluster, as the flags say.

@@ -15,8 +15,8 @@ import (
 
 	"sluice/internal/sockets"
 	"sluice/runtime/address"
-	"sluice/server/internal/subprogram"
-	"sluice/server/internal/tlsconfig"
+	"sluice/server/cli/subprogram"
+	"sluice/server/conn/tlsconfig"
 	"sluice/server/logging"
 )
 

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/drain"
-	"sluice/server/internal/tlsconfig"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/clientconn"
+	"sluice/server/conn/drain"
+	"sluice/server/conn/tlsconfig"
+	"sluice/server/conn/transport"
 )
 
 // http2Start is how a connection of HTTP/2, and no other of HTTP, begins.

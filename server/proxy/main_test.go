@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/runtime"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
 	"sluice/tests/testkit/wait"

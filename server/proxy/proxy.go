@@ -35,9 +35,9 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/drain"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/clientconn"
+	"sluice/server/conn/drain"
+	"sluice/server/conn/transport"
 )
 
 const (

@@ -23,8 +23,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/ports"
-	"sluice/server/internal/subprogram"
-	"sluice/server/internal/tlsconfig"
+	"sluice/server/cli/subprogram"
+	"sluice/server/conn/tlsconfig"
 )
 
 // certificate writes a certificate for 127.0.0.1 that has signed itself.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/clientapi"
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 	"sluice/server/rpc/lockpb"
 )
 

@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/httpmethod"
-	"sluice/server/internal/redact"
+	"sluice/server/access/redact"
 )
 
 // probeMax is how long a read for a health check, or the fetching of a member's metrics, may take.

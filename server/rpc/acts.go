@@ -13,7 +13,7 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/event"
 	"sluice/internal/text"
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
 )

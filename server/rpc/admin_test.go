@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/runtime/reconfig"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"sluice/server/internal/caller"
+	"sluice/server/access/caller"
 	"sluice/stages/apply/auth"
 )
 

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
-	"sluice/server/internal/audit"
-	"sluice/server/internal/caller"
+	"sluice/server/access/caller"
+	"sluice/server/features/audit"
 )
 
 // AuditedRequest implements audit.Carrier.

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/server/internal/caller"
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/serving"
+	"sluice/server/access/caller"
+	"sluice/server/rpc/calltrace"
+	"sluice/server/serving"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 )
 
 // A TLS address that is not a client's tells of the handshakes that fail, and serves others meanwhile.

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/response"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
+	"sluice/server/rpc/response"
 	"sluice/tests/testkit/longtest"
 )
 

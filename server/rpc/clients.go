@@ -11,9 +11,9 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/clientapi"
 	"sluice/internal/loads"
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/response"
+	"sluice/server/conn/clientconn"
+	"sluice/server/rpc/calltrace"
+	"sluice/server/rpc/response"
 	"sluice/stages/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice/server/internal/tlsconfig"
+	"sluice/server/conn/tlsconfig"
 )
 
 // shake connects two members: both ends' errors, after a byte from the server has shown that it took the client.

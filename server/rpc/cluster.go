@@ -16,7 +16,7 @@ import (
 	"sluice/internal/event"
 	"sluice/runtime/address"
 	"sluice/runtime/reconfig"
-	"sluice/server/internal/calltrace"
+	"sluice/server/rpc/calltrace"
 	"sluice/stages/apply/members"
 )
 

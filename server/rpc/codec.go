@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/server/internal/response"
+	"sluice/server/rpc/response"
 	"sluice/tracing"
 )
 

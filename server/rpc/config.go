@@ -11,10 +11,10 @@ import (
 
 	"sluice/internal/event"
 	"sluice/internal/loads"
+	"sluice/server/conn/clientconn"
+	"sluice/server/features/audit"
 	"sluice/server/h2"
-	"sluice/server/internal/audit"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/response"
+	"sluice/server/rpc/response"
 	"sluice/stages/courtesy"
 	"sluice/stages/propose"
 	"sluice/tracing"

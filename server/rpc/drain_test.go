@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/server/rpc/electionpb"
 )
 

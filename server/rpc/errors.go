@@ -13,7 +13,7 @@ import (
 	"sluice/runtime/reconfig"
 	"sluice/runtime/start/lineage"
 	"sluice/runtime/workers/space"
-	"sluice/server/internal/serving"
+	"sluice/server/serving"
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"sluice/runtime/workers/fence"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )

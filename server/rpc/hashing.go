@@ -9,7 +9,7 @@ import (
 
 	"sluice/internal/gates"
 	"sluice/mailbox"
-	"sluice/server/internal/calltrace"
+	"sluice/server/rpc/calltrace"
 )
 
 // hashQueue limits concurrent password hashes, so that logins cannot take all processors. It runs them in the order

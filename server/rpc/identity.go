@@ -5,9 +5,9 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"sluice/server/internal/caller"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/privilege"
+	"sluice/server/access/caller"
+	"sluice/server/access/privilege"
+	"sluice/server/conn/clientconn"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/wire"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 
 	"golang.org/x/net/http2"
 )

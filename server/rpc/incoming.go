@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/h2"
-	"sluice/server/internal/calltrace"
+	"sluice/server/rpc/calltrace"
 	"sluice/stages/propose"
 	"sluice/tracing"
 )

@@ -14,8 +14,8 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/loads"
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/response"
+	"sluice/server/rpc/calltrace"
+	"sluice/server/rpc/response"
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"
 	"sluice/stages/wire"

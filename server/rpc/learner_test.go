@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
-	"sluice/server/internal/calltrace"
+	"sluice/server/rpc/calltrace"
 	"sluice/server/rpc/internal/release"
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"

@@ -21,9 +21,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/response"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/clientconn"
+	"sluice/server/conn/transport"
+	"sluice/server/rpc/response"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/need"
 	"sluice/tracing"

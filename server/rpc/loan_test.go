@@ -9,8 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/response"
+	"sluice/server/conn/clientconn"
+	"sluice/server/rpc/response"
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
 )

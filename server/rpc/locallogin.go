@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/server/internal/serving"
+	"sluice/server/serving"
 	"sluice/stages/apply/auth"
 )
 

@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/response"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/server/rpc/response"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/stages/propose"
 )
 

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/server/internal/response"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
+	"sluice/server/rpc/response"
 	"sluice/tests/testkit/wait"
 )
 

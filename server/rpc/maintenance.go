@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/runtime/workers/leadership"
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/serving"
+	"sluice/server/rpc/calltrace"
+	"sluice/server/serving"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

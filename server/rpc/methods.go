@@ -6,9 +6,9 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"sluice/server/internal/serving"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/server/serving"
 	"sluice/tracing/metrics"
 )
 

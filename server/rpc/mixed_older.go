@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/server/internal/caller"
+	"sluice/server/access/caller"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/audit"
+	"sluice/server/features/audit"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

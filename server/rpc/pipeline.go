@@ -16,11 +16,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/loads"
+	"sluice/server/features/audit"
 	"sluice/server/h2"
-	"sluice/server/internal/audit"
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/response"
-	"sluice/server/internal/serving"
+	"sluice/server/rpc/calltrace"
+	"sluice/server/rpc/response"
+	"sluice/server/serving"
 	"sluice/stages/apply/members"
 )
 

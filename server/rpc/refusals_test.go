@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/runtime/workers/space"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/tests/testkit/wait"
 )
 

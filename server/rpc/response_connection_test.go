@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/tests/testkit/wait"
 )
 

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/server/internal/response"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
+	"sluice/server/rpc/response"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/wait"
 )

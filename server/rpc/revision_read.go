@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 	"sluice/server/rpc/internal/watchsend"
 	"sluice/stages/wire"
 )

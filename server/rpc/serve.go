@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/clientconn"
+	"sluice/server/conn/transport"
+	"sluice/server/rpc/calltrace"
 )
 
 // newTransport creates the server that carries the services.

@@ -40,8 +40,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/ports"
-	"sluice/server/internal/tlsconfig"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/tlsconfig"
+	"sluice/server/conn/transport"
 	"sluice/tests/testkit/wait"
 )
 
@@ -205,7 +205,7 @@ func rangeOver(t *testing.T, c net.Conn) error {
 	return err
 }
 
-// Who offers what decides who serves (package server/internal/transport).
+// Who offers what decides who serves (package server/conn/transport).
 func TestALPN(t *testing.T) {
 	s, a := secureServer(t)
 	if code, body := h1(t, hello(t, s, a)); code != 200 || body != "http" {

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/server/h2"
-	"sluice/server/internal/serving"
 	"sluice/server/rpc/internal/failover"
+	"sluice/server/serving"
 )
 
 // classOf returns the class of a call of m. c is nil unless the call is hot.

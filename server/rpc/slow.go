@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"sluice/internal/text"
-	"sluice/server/internal/response"
 	"sluice/server/rpc/internal/requesttext"
+	"sluice/server/rpc/response"
 	"sluice/stages/wire"
 )
 

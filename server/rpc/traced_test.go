@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
+	"sluice/server/rpc/calltrace"
 	"sluice/tracing"
 )
 

@@ -1,7 +1,7 @@
 package rpc
 
 import (
-	"sluice/server/internal/calltrace"
+	"sluice/server/rpc/calltrace"
 	"sluice/tracing"
 )
 

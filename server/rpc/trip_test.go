@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/mailbox"
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
+	"sluice/server/rpc/calltrace"
 	"sluice/server/rpc/lockpb"
 	"sluice/tracing"
 )

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/mailbox"
-	"sluice/server/internal/caller"
-	"sluice/server/internal/calltrace"
+	"sluice/server/access/caller"
+	"sluice/server/rpc/calltrace"
 	"sluice/server/rpc/internal/watchsend"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"

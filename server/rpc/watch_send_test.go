@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/server/internal/response"
+	"sluice/server/rpc/response"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 )
 
 // watcher is a raw Watch stream.

@@ -14,8 +14,8 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/text"
 	"sluice/runtime/address"
-	"sluice/server/internal/browser"
-	"sluice/server/internal/unserved"
+	"sluice/server/access/browser"
+	"sluice/server/conn/unserved"
 )
 
 // adminPath is where what changes the member lies.

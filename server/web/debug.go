@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"sluice/internal/httpmethod"
-	"sluice/server/internal/privilege/hide"
-	"sluice/server/internal/redact"
+	"sluice/server/access/privilege/hide"
+	"sluice/server/access/redact"
 )
 
 // version serves /version on the peer URLs.

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"sluice/internal/calls"
-	"sluice/server/internal/calltrace"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/unserved"
+	"sluice/server/conn/clientconn"
+	"sluice/server/conn/unserved"
+	"sluice/server/rpc/calltrace"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/server/web/internal/wholeline"

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/httpmethod"
-	"sluice/server/internal/serving"
+	"sluice/server/serving"
 )
 
 // health serves /health: alarms, then the leader, then a read.

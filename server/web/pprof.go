@@ -20,8 +20,8 @@ import (
 	"github.com/google/pprof/profile"
 
 	"sluice/internal/sleep"
-	"sluice/server/internal/privilege/hide"
-	"sluice/server/internal/redact"
+	"sluice/server/access/privilege/hide"
+	"sluice/server/access/redact"
 )
 
 const symbolRequestBytesMax = 16 << 20

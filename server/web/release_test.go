@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 	"sluice/tests/testkit/wait"
 )
 

@@ -3,7 +3,7 @@ package web
 import (
 	"net/http"
 
-	"sluice/server/internal/serving"
+	"sluice/server/serving"
 )
 
 // closeWhileImpaired makes HTTP/1 clients reconnect, because they may have one address for all members.

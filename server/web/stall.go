@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 )
 
 // A JSON response is outside the read budget, so a client that stops reading would retain it until it disconnects.

@@ -21,7 +21,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 )

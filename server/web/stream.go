@@ -22,7 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/calls"
-	"sluice/server/internal/unserved"
+	"sluice/server/conn/unserved"
 	"sluice/server/web/internal/wholeline"
 )
 

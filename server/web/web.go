@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/server/diagnosis/statuspage"
-	"sluice/server/internal/serving"
+	"sluice/server/features/diagnosis/statuspage"
+	"sluice/server/serving"
 	"sluice/tracing/metrics"
 )
 

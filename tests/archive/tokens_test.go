@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
-	"sluice/runtime/offline/archive/format"
+	"sluice/runtime/backup/archive/format"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/features/diagnosis/statuspage"
+	"sluice/server/report"
 	"sluice/tests/testkit/need"
 	"sluice/tracing/metrics"
 )

@@ -4,8 +4,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/features/diagnosis/statuspage"
+	"sluice/server/report"
 	"sluice/tracing/metrics"
 )
 

@@ -75,7 +75,7 @@ func TestReportsFitTheScreen(t *testing.T) {
 func TestReportHasTheColoursOfThePipelinePage(t *testing.T) {
 	b := open(t, benchReport(t, "--ops 64"))
 	style := eval[string](t, b, `document.querySelector("style").textContent`)
-	pipeline, err := os.ReadFile(filepath.Join(programs.Root(), "server/diagnosis/statuspage/page/page.css"))
+	pipeline, err := os.ReadFile(filepath.Join(programs.Root(), "server/features/diagnosis/statuspage/page/page.css"))
 	testkit.Check(t, err)
 	for _, rule := range strings.Split(string(pipeline), ";") {
 		rule = strings.TrimSpace(rule)

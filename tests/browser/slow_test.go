@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/features/diagnosis/statuspage"
+	"sluice/server/report"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
 )

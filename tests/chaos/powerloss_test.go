@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 	"sluice/stages/persist/wal"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/traffic"

@@ -87,7 +87,7 @@ type certificateKinds struct {
 }
 
 // newCertificateKinds issues the certificates. Those with DNS names also have the loopback address, so that no member
-// looks a name up. The tests of server/internal/tlsconfig compare the lookups.
+// looks a name up. The tests of server/conn/tlsconfig compare the lookups.
 func newCertificateKinds(t *testing.T) *certificateKinds {
 	ca, system := pki.NewCA(t, "ca"), pki.NewCA(t, "system")
 	server, dialer := ca.Issue(t, ""), ca.Issue(t, "dialer")

@@ -13,7 +13,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"sluice/bench/process"
-	"sluice/runtime/offline/doctor"
+	"sluice/runtime/doctor"
 )
 
 // diagnosis is what sluice doctor says before a start. Every start in this package is compared with one.

@@ -88,5 +88,5 @@
 //
 //	go test ./tests/deterministic -run StaysSafe -seed 17 -seeds 1 -print-trace
 //
-// The archive has its own simulation, in runtime/workers/archive.
+// The archive has its own simulation, in runtime/backup/archive.
 package deterministic

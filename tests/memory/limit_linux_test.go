@@ -15,7 +15,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/programs"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )

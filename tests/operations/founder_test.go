@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
-	"sluice/runtime/offline/archive/format"
+	"sluice/runtime/backup/archive/format"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/s3dir"
 )

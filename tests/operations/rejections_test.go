@@ -27,7 +27,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/calls"
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 	"sluice/server/rpc/lockpb"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"

@@ -16,7 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/cause"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/wait"
 )

@@ -21,7 +21,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/calls"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )

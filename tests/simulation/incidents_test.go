@@ -13,9 +13,9 @@ import (
 
 	"sluice/internal/cause"
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/incidents"
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/features/diagnosis/incidents"
+	"sluice/server/features/diagnosis/statuspage"
+	"sluice/server/report"
 	"sluice/tests/simulation/cluster"
 )
 

@@ -11,9 +11,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/condition"
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/rules"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/features/diagnosis/rules"
+	"sluice/server/features/diagnosis/statuspage"
+	"sluice/server/report"
 )
 
 // awaitRecovery checks that trouble ends: every member catches up with a bounded number of bytes, and the status is OK.

@@ -10,7 +10,7 @@ import (
 	"sluice/bench/report/term"
 	"sluice/internal/text"
 	"sluice/server/cli/tune"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 // connectTuner creates the client for advice and settings.

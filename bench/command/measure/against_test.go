@@ -11,7 +11,7 @@ import (
 	"sluice/bench/command/flags"
 	"sluice/bench/load/builtin"
 	"sluice/bench/report/term"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 func TestComparingDifferentLoadsWarns(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"sluice/internal/gates"
 	"sluice/internal/steps"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 // crowdedRun has five members, time in every step, waits at every gate, and ten lines of advice.

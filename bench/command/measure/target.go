@@ -13,7 +13,7 @@ import (
 	"sluice/bench/process"
 	"sluice/bench/report/term"
 	"sluice/server/cli/tune"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 // exitGrace is how long after a failed request a member's exit is still reported as its cause.

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/text"
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 	"sluice/runtime/peercall"
 	"sluice/runtime/workers/snapshots"
 	"sluice/stages/apply/members"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 )
 
 // indexError says that a received database does not have the index of its snapshot.

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 )

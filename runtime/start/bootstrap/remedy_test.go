@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 	"sluice/stages/persist/wal"
 )
 

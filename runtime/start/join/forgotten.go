@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"sluice/internal/text"
-	"sluice/runtime/offline/archive/saved"
-	"sluice/runtime/start/restorable"
+	"sluice/runtime/backup/archive/saved"
+	"sluice/runtime/backup/restorable"
 )
 
 // checkPin returns an error if a cluster has already run with the setting pin, and a state after revision is saved or

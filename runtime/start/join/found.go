@@ -12,10 +12,10 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/text"
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/backup"
+	"sluice/runtime/restore"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/notice"
-	"sluice/runtime/workers/backup"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
 )

@@ -14,12 +14,12 @@ import (
 
 	"sluice/internal/sleep"
 	"sluice/internal/text"
-	"sluice/runtime/offline/archive/format"
-	"sluice/runtime/offline/archive/saved"
-	"sluice/runtime/offline/archive/store"
-	"sluice/runtime/offline/restore"
-	"sluice/runtime/start/restorable"
-	"sluice/runtime/workers/backup"
+	"sluice/runtime/backup"
+	"sluice/runtime/backup/archive/format"
+	"sluice/runtime/backup/archive/saved"
+	"sluice/runtime/backup/archive/store"
+	"sluice/runtime/backup/restorable"
+	"sluice/runtime/restore"
 	"sluice/stages/apply/members"
 )
 

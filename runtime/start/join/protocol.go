@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"sluice/runtime/address"
-	"sluice/runtime/offline/archive/saved"
+	"sluice/runtime/backup"
+	"sluice/runtime/backup/archive/saved"
 	"sluice/runtime/workers/announce"
-	"sluice/runtime/workers/backup"
 	"sluice/stages/apply/members"
 )
 

@@ -17,10 +17,10 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/runtime/address"
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/backup/restorable"
+	"sluice/runtime/restore"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/notice"
-	"sluice/runtime/start/restorable"
 	"sluice/runtime/workers/announce"
 	"sluice/stages/apply/members"
 )

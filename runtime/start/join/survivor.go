@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice/runtime/offline/archive/saved"
+	"sluice/runtime/backup/archive/saved"
 )
 
 // A member that waits for a quorum lists the archive again after a pause that doubles between these.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/offline/archive/format"
-	"sluice/runtime/offline/archive/saved"
+	"sluice/runtime/backup/archive/format"
+	"sluice/runtime/backup/archive/saved"
 )
 
 func TestLostQuorumAdvisesWhicheverKeepsMore(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"sluice/runtime/offline/archive/saved"
-	"sluice/runtime/start/restorable"
+	"sluice/runtime/backup/archive/saved"
+	"sluice/runtime/backup/restorable"
 )
 
 const notListed = "has not listed its archive yet"

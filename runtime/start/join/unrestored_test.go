@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/offline/archive/store"
-	"sluice/runtime/start/restorable"
+	"sluice/runtime/backup/archive/store"
+	"sluice/runtime/backup/restorable"
 )
 
 func TestOnlyAPlaceThatMayHoldAStateStopsAFounder(t *testing.T) {

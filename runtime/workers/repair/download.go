@@ -12,7 +12,7 @@ import (
 
 	"sluice/internal/progress"
 	"sluice/internal/version"
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/lineage"
 	"sluice/stages/persist/snap"

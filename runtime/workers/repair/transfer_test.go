@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/dbcheck"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"

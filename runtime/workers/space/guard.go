@@ -11,7 +11,7 @@ import (
 
 	"sluice/internal/meter"
 	"sluice/mailbox"
-	"sluice/runtime/offline/usage"
+	"sluice/runtime/quota/usage"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/offline/usage"
+	"sluice/runtime/quota/usage"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"sluice/internal/help"
-	"sluice/runtime/offline/archive/replay"
-	"sluice/server/internal/adminclient"
-	"sluice/server/internal/timeparse"
+	"sluice/runtime/backup/archive/replay"
+	"sluice/server/admin/adminclient"
+	"sluice/server/cli/timeparse"
 )
 
 // The command's name and its line in the usage text.

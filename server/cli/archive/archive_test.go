@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 func TestMistakesAreExplained(t *testing.T) {

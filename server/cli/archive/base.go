@@ -13,8 +13,8 @@ import (
 	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/report"
-	"sluice/server/internal/adminclient"
+	"sluice/server/admin/adminclient"
+	"sluice/server/report"
 )
 
 var baseHelp = help.Page{

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"sluice/internal/text"
-	"sluice/runtime/offline/archive/format"
-	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/backup/archive/format"
+	"sluice/runtime/backup/archive/replay"
 )
 
 // jsonSpan is a run of restorable revisions.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/backup/archive/replay"
 )
 
 // AddFlags adds the flags for reading an archive. The caller sets source.URL.

@@ -10,8 +10,8 @@ import (
 
 	"sluice/internal/help"
 	"sluice/internal/text"
-	"sluice/runtime/offline/doctor"
-	"sluice/server/internal/adminclient"
+	"sluice/runtime/doctor"
+	"sluice/server/admin/adminclient"
 )
 
 // Verb is the name of the command.

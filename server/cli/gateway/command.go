@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/runtime/address"
-	"sluice/server/internal/redact"
-	"sluice/server/internal/subprogram"
+	"sluice/server/access/redact"
+	"sluice/server/cli/subprogram"
 	"sluice/server/logging"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 )
 
 // dialMax is how long an endpoint may take to accept a connection.

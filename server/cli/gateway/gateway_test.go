@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/ports"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/drain"
-	"sluice/server/internal/subprogram"
+	"sluice/server/cli/subprogram"
+	"sluice/server/conn/clientconn"
+	"sluice/server/conn/drain"
 	"sluice/server/logging"
 	"sluice/tests/testkit/slowlink"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"sluice/internal/help"
-	"sluice/server/internal/adminclient"
+	"sluice/server/admin/adminclient"
 )
 
 // ConnectionHelp introduces the connection flags.

@@ -14,9 +14,9 @@ import (
 
 	"sluice/internal/help"
 	"sluice/runtime/address"
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/restore"
 	"sluice/server/cli/archive"
-	"sluice/server/internal/timeparse"
+	"sluice/server/cli/timeparse"
 )
 
 const defaultPeerURL = "http://localhost:2380"

@@ -17,7 +17,7 @@ import (
 
 	"sluice/internal/help"
 	"sluice/internal/text"
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/restore"
 )
 
 // The command's name and its line in the usage text.

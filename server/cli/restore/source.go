@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/restore"
 )
 
 // memberFlags describe the restored member instead of the source.

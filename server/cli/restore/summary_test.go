@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/offline/archive/replay"
-	"sluice/runtime/offline/restore"
+	"sluice/runtime/backup/archive/replay"
+	"sluice/runtime/restore"
 )
 
 func TestOnlyAStateThatWasNotChosenByRevisionHasATime(t *testing.T) {

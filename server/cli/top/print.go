@@ -11,8 +11,8 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/loads"
 	"sluice/internal/text"
-	"sluice/server/diagnosis/top"
-	"sluice/server/internal/terminal"
+	"sluice/server/cli/terminal"
+	"sluice/server/features/diagnosis/top"
 )
 
 type column struct {

@@ -14,11 +14,11 @@ import (
 	"sluice/internal/help"
 	"sluice/internal/loads"
 	"sluice/internal/text"
+	"sluice/server/access/redact"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/top"
-	"sluice/server/internal/adminclient"
-	"sluice/server/internal/redact"
-	"sluice/server/internal/terminal"
+	"sluice/server/admin/adminclient"
+	"sluice/server/cli/terminal"
+	"sluice/server/features/diagnosis/top"
 )
 
 // Verb and Summary name and describe the command.

@@ -9,7 +9,7 @@ import (
 
 	"sluice/internal/text"
 	"sluice/runtime/settings"
-	"sluice/server/internal/adminclient"
+	"sluice/server/admin/adminclient"
 )
 
 // apply carries out the command on members. It checks the arguments against all that respond before it changes any. A

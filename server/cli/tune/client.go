@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"sluice/internal/connflags"
-	"sluice/server/diagnosis/report"
-	"sluice/server/internal/adminclient"
+	"sluice/server/admin/adminclient"
+	"sluice/server/report"
 )
 
 // Target says how to reach a cluster.

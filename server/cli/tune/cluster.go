@@ -14,10 +14,10 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/rules"
-	"sluice/server/internal/adminclient"
-	"sluice/server/internal/adminsocket"
+	"sluice/server/admin/adminclient"
+	"sluice/server/admin/adminsocket"
+	"sluice/server/features/diagnosis/rules"
+	"sluice/server/report"
 )
 
 // Mark is a reading of all members' meters.

@@ -14,7 +14,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/admin"
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 )
 
 // run runs sluice tune without an environment.

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
-	"sluice/runtime/shares"
-	"sluice/server/internal/adminclient"
+	"sluice/server/admin/adminclient"
 )
 
 // rulesSetting holds the quotas, weights and rate limits.

@@ -12,8 +12,8 @@ import (
 	"unicode/utf8"
 
 	"sluice/bench/process"
-	"sluice/server/diagnosis/report"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/features/diagnosis/statuspage"
+	"sluice/server/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/need"
 )

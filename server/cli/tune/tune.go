@@ -12,8 +12,8 @@ import (
 	"sluice/internal/help"
 	"sluice/internal/text"
 	"sluice/runtime/settings"
-	"sluice/server/internal/adminclient"
-	"sluice/server/internal/redact"
+	"sluice/server/access/redact"
+	"sluice/server/admin/adminclient"
 )
 
 // Verb is the first argument that means this package.

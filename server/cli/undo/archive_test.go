@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime/offline/archive/format"
-	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/backup/archive/format"
+	"sluice/runtime/backup/archive/replay"
 	"sluice/server/cli/undo/kubernetes"
 )
 

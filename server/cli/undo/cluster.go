@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/server/internal/adminclient"
+	"sluice/server/admin/adminclient"
 )
 
 const (

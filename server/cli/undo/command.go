@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"sluice/internal/help"
-	"sluice/server/internal/adminclient"
-	"sluice/server/internal/timeparse"
+	"sluice/server/admin/adminclient"
+	"sluice/server/cli/timeparse"
 )
 
 const exitKeysLeft = 3

@@ -13,9 +13,9 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/internal/help"
-	"sluice/runtime/offline/archive/replay"
-	"sluice/server/internal/adminclient"
-	"sluice/server/internal/redact"
+	"sluice/runtime/backup/archive/replay"
+	"sluice/server/access/redact"
+	"sluice/server/admin/adminclient"
 )
 
 // The name of sluice history, and its line in the usage text.

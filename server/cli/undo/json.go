@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime/offline/archive/format"
+	"sluice/runtime/backup/archive/format"
 )
 
 // jsonPrinter encodes keys and values in base64, as etcdctl does.

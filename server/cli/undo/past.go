@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime/offline/archive/replay"
-	"sluice/runtime/offline/dbcheck"
+	"sluice/runtime/backup/archive/replay"
+	"sluice/runtime/dbcheck"
 	"sluice/stages/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"sluice/runtime/offline/archive/scratch"
+	"sluice/runtime/backup/archive/scratch"
 )
 
 // plan reads the past and the present, and decides what to write.

@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/internal/help"
+	"sluice/server/admin/adminclient"
 	"sluice/server/cli/undo/kubernetes"
-	"sluice/server/internal/adminclient"
 )
 
 // The name of sluice revert, and its line in the usage text.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice/internal/text"
-	"sluice/runtime/offline/usage"
+	"sluice/runtime/quota/usage"
 )
 
 // table formats a report for a terminal. Its prefixes are already printable.

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"sluice/internal/help"
-	"sluice/runtime/offline/usage"
+	"sluice/runtime/quota/usage"
 	"sluice/server/admin"
-	"sluice/server/internal/adminclient"
+	"sluice/server/admin/adminclient"
 )
 
 // Verb is the name of the command.

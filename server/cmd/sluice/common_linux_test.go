@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/server/diagnosis/report"
+	"sluice/server/report"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/jsonkeys"
 	"sluice/tests/testkit/need"

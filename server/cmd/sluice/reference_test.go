@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sluice/internal/help"
-	"sluice/runtime/offline/archive/replay"
+	"sluice/runtime/backup/archive/replay"
 	"sluice/server/cli/archive"
 	"sluice/server/cli/manual"
 )

@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/runtime"
-	"sluice/server/internal/response"
-	"sluice/server/internal/transport"
+	"sluice/server/conn/transport"
 	"sluice/server/rpc"
+	"sluice/server/rpc/response"
 	"sluice/stages/apply/members"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/wait"

@@ -11,6 +11,6 @@
 //
 // Then keep it out of the global protobuf registry, where it would conflict with etcd's server:
 //
-//	sed -i -f server/internal/protofile/unregister.sed server/rpc/lockpb/lock.pb.go
+//	sed -i -f server/rpc/protofile/unregister.sed server/rpc/lockpb/lock.pb.go
 //	gofmt -w server/rpc/lockpb/lock.pb.go
 package lockpb

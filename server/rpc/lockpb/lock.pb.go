@@ -16,7 +16,7 @@ import (
 	protoregistry "google.golang.org/protobuf/reflect/protoregistry"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
-	protofile "sluice/server/internal/protofile"
+	protofile "sluice/server/rpc/protofile"
 	sync "sync"
 	unsafe "unsafe"
 )

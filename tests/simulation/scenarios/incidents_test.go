@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/sleep"
-	"sluice/server/diagnosis/incidents"
-	"sluice/server/diagnosis/statuspage"
+	"sluice/server/features/diagnosis/incidents"
+	"sluice/server/features/diagnosis/statuspage"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/simtcp"

@@ -40,7 +40,7 @@ func TestDaemonsSourceIsAnInputOfTheCachedResult(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range []string{"server/rpc", "server/diagnosis/statuspage", "stages/apply/mvcc"} {
+	for _, dir := range []string{"server/rpc", "server/features/diagnosis/statuspage", "stages/apply/mvcc"} {
 		if want := "open " + filepath.Join(os.Getenv("PWD"), "../../..", dir) + "\n"; !strings.Contains(string(inputs), want) {
 			t.Errorf("the inputs lack %q", want)
 		}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/server/internal/serving"
+	"sluice/server/serving"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 )

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
+	"sluice/server/conn/clientconn"
 	"sluice/server/h2"
-	"sluice/server/internal/clientconn"
 )
 
 // releaseAgeMin bounds how often a client reconnects while other members serve. etcd's Go client repeats a call for

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"sluice/server/internal/response"
+	"sluice/server/rpc/response"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 )

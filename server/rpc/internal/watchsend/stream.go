@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/internal/clientapi"
+	"sluice/server/conn/clientconn"
 	"sluice/server/h2"
-	"sluice/server/internal/clientconn"
 	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
 	"sluice/tracing/metrics"

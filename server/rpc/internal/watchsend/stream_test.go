@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"sluice/server/internal/response"
+	"sluice/server/rpc/response"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 	"sluice/tracing/metrics"

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"sluice/server/internal/clientconn"
+	"sluice/server/conn/clientconn"
 )
 
 // accounts bounds the responses of each connection, from their reservation until they are sent. The shared budget

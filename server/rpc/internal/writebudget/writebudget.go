@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"sluice/internal/gates"
-	"sluice/server/internal/clientconn"
-	"sluice/server/internal/response"
+	"sluice/server/conn/clientconn"
+	"sluice/server/rpc/response"
 	"sluice/stages/apply"
 	"sluice/stages/courtesy"
 	"sluice/stages/propose"

@@ -1,0 +1,59 @@
+package daemon
+
+import (
+	"time"
+
+	"sluice/server/features/diagnosis/rules"
+	"sluice/server/report"
+	"sluice/server/serving"
+	"sluice/tracing/metrics"
+)
+
+// features returns the state of this member's configuration and optional features, including the quotas' prefixes.
+func (d *Daemon) features() *report.Features {
+	f := &report.Features{
+		Shared: d.sharedSettings(), PeerURLMismatch: d.peerURLMismatch(), Credentials: d.credentialStates(),
+		Refusing: serving.FactsOf(d.member).Impairment(),
+	}
+	f.ExportFailing, f.LogDropping = d.telemetryLosses()
+	f.Traces, _ = d.traceLoss.Report()
+	quotas, exceeded := d.member.Quotas(), map[string]float64{}
+	for _, q := range quotas {
+		exceeded[q.Prefix] = float64(q.Exceeded)
+	}
+	rose := d.quotaRises.Observe(time.Now(), exceeded)
+	for _, q := range quotas {
+		f.Quotas = append(f.Quotas, report.PrefixQuota{
+			Rule: q.Rule, Prefix: q.Prefix, Keys: q.Keys, KeysMax: q.KeysMax, Bytes: q.LiveBytes, BytesMax: q.BytesMax,
+			WarnOnly: q.WarnOnly, Exceeded: !rose[q.Prefix].IsZero(),
+		})
+	}
+	return f
+}
+
+// telemetryLosses reports whether spans or log lines were lost recently.
+func (d *Daemon) telemetryLosses() (exportFailing, logDropping bool) {
+	rose := d.lossRises.Observe(time.Now(), map[string]float64{
+		"exported": metrics.Value(d.metrics.Trace.SpansExported), "unexported": metrics.Value(d.metrics.Trace.ExportFailures),
+		"unlogged": float64(d.logDropped()),
+	})
+	return rose["unexported"].After(rose["exported"]), !rose["unlogged"].IsZero()
+}
+
+func (d *Daemon) credentialStates() (list []report.Credential) {
+	for _, s := range d.credentials.States() {
+		c := report.Credential{File: s.File, Subject: s.Subject, Failing: s.Failing, Partial: s.Partial, Until: s.Until}
+		if !s.Until.IsZero() {
+			c.Left, c.Lifetime = time.Until(s.Until).Round(time.Second).Seconds(), s.Until.Sub(s.From).Seconds()
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+func (d *Daemon) ignoredSettings() (list []rules.IgnoredSetting) {
+	for _, s := range d.cfg.Ignored {
+		list = append(list, rules.IgnoredSetting{Source: s.Source, Effect: s.Effect})
+	}
+	return list
+}

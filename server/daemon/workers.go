@@ -1,0 +1,31 @@
+package daemon
+
+import (
+	"time"
+
+	"sluice/runtime/backup/archive"
+	"sluice/runtime/workers"
+	"sluice/server/config"
+	"sluice/server/daemon/joining"
+)
+
+func workerOptions(c *config.Config) workers.Options {
+	return workers.Options{
+		LearnerFirst: c.Bool("learner-first"), LearnerRole: c.Text("learner-role"),
+		ReplaceDeadAfter: time.Duration(c.Number("replace-dead-after")),
+		BackupDir:        c.Text("backup-dir"), BackupInterval: time.Duration(c.Number("backup-interval")),
+		BackupKeep:    int(c.Number("backup-keep")),
+		ScrubInterval: time.Duration(c.Number("scrub-interval")),
+		AutoRepair:    c.Bool("auto-repair"), AutoDefrag: c.Bool("auto-defrag"),
+		Archive: archiveOptions(c), Pin: joining.Pin(c),
+
+		CompactNearQuota: c.AutoCompactionMode == config.ModeQuota, CompactRetention: max(c.AutoCompactionRetention, 0),
+	}
+}
+
+func archiveOptions(c *config.Config) archive.Options {
+	o := archive.Options{Recipients: c.Text("archive-recipient"), Keep: time.Duration(c.Number("archive-keep"))}
+	o.URL, o.Endpoint, o.Credentials = c.Text("archive-url"), c.Text("archive-endpoint"), c.Text("archive-credentials")
+	o.SSE, o.Interval = c.Text("archive-sse"), time.Duration(c.Number("archive-interval"))
+	return o
+}
