@@ -18,9 +18,11 @@ import (
 // they report, or they appear at every start or stop.
 var routine = []string{
 	"slow ", "request stats", "apply request took", "failed to apply request", "waiting for ReadIndex",
-	"timed out waiting for read", "lost TCP", "closed TCP", "peer became inactive", "peer is gone", "failed to dial",
-	"prober ", "failed to get ", "failed to publish", "serving /health", "/health", "Health", "alarm raised", "notice",
-	"simple token", "check file permission", "automatically generate", "scheme is http", "leadership transfer failed",
+	"timed out waiting for read", "failed to publish", "leadership transfer failed", "alarm raised", "notice",
+	"lost TCP", "closed TCP", "peer became inactive", "peer is gone", "failed to dial", "prober ", "failed to get ",
+	"serving /health", "/health", "Health", "refused a request for",
+	"invalid auth", "request auth revision", "failed to parse a JWT",
+	"simple token", "check file permission", "automatically generate", "scheme is http",
 }
 
 // Tap returns a logger that writes to log, and adds to l the events in its lines and its unusual warnings. The warnings

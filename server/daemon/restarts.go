@@ -28,7 +28,7 @@ func (d *Daemon) recordStart() {
 	}
 	start := event.New(event.Start, "{member} started Sluice %s%s.", config.Own, after)
 	if _, missing := os.Stat(d.incidentsDir()); missing != nil && after == "" {
-		start.Text = strings.TrimSuffix(start.Text, ".") + " without data."
+		start.Text = strings.TrimSuffix(start.Text, ".") + " with a new data directory."
 		if d.initialized {
 			start = event.New(event.Start, "{member} started Sluice %s at revision %d, on data that was restored from a "+
 				"snapshot, or that etcd or an older Sluice has left.", config.Own, memberAdapter{d.member}.Revision())

@@ -62,12 +62,14 @@ func (s *Server) recordAdministration(ctx context.Context, method string, reques
 		act += " on " + event.Member
 	case *pb.MoveLeaderRequest, *pb.DowngradeRequest, *pb.AuthEnableRequest, *pb.AuthDisableRequest:
 	case *pb.AuthUserAddRequest, *pb.AuthUserDeleteRequest, *pb.AuthUserChangePasswordRequest,
-		*pb.AuthUserRevokeRoleRequest, *pb.AuthRoleAddRequest, *pb.AuthRoleGrantPermissionRequest:
+		*pb.AuthRoleAddRequest, *pb.AuthRoleGrantPermissionRequest:
 		name = r.(interface{ GetName() string }).GetName()
 	case *pb.AuthRoleDeleteRequest, *pb.AuthRoleRevokePermissionRequest:
 		name = r.(interface{ GetRole() string }).GetRole()
 	case *pb.AuthUserGrantRoleRequest:
-		name = r.User
+		name = r.User + " and the role " + r.Role
+	case *pb.AuthUserRevokeRoleRequest:
+		name = r.Name + " and the role " + r.Role
 	default:
 		return
 	}
@@ -79,16 +81,16 @@ func (s *Server) recordAdministration(ctx context.Context, method string, reques
 	s.cfg.Events.Add(e)
 }
 
-// recordLockWait reports a client that has given up waiting for a lock. A shorter wait was only an attempt.
+// recordLockWait reports a client that has given up waiting for a lock.
 func (s *Server) recordLockWait(ctx context.Context, waited time.Duration, key []byte, lease int64) {
-	if waited < time.Second {
+	if s.stopping.Load() { // the member has ended the wait
 		return
 	}
 	by := fmt.Sprintf("the lease %016x", lease)
 	if client, known := s.loads.Leases.Holder(lease); known {
 		by = client.String() + " with " + by
 	}
-	e := event.Act(event.Lock, s.caller(ctx), "gave up after waiting %s for a lock that was held by %s.",
+	e := event.Act(event.Lock, s.caller(ctx), "gave up after waiting %s for a lock that is held by %s.",
 		text.Duration(waited), by)
 	e.Names = ", as " + text.Printable(text.Clip(key))
 	s.cfg.Events.Add(e)

@@ -30,7 +30,7 @@ func TestHistoryNamesAdministratorsChangedFlagsAndTheReasonOfAFailure(t *testing
 	// The member can write neither its log nor its history, so only its peers can keep the reason.
 	check(t, unix.Prlimit(failing.PID(), unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 1, Max: 1}, nil))
 	putRevision(t, client, "k")
-	awaitHistory(t, leader, lastHour, `m1 started Sluice \S+ without data`, `127.0.0.1 called RoleAdd for readers`,
+	awaitHistory(t, leader, lastHour, `m1 started Sluice \S+ with a new data directory`, `127.0.0.1 called RoleAdd for readers`,
 		`127.0.0.1 called Defragment on m1`, `m2 started with a change of max-concurrent-streams: 77 instead of the default`,
 		`m3 cannot go on, and stops: stage .*file too large`)
 }
@@ -57,6 +57,6 @@ func TestHistoryNamesALockHolderAndAMemberThatCannotStart(t *testing.T) {
 	check(t, emptied.Stop())
 	check(t, os.RemoveAll(emptied.Dir))
 	check(t, emptied.Spawn())
-	awaitHistory(t, leader, lastHour, `for a lock that was held by 127.0.0.1 with the lease \w+, as /locks/job/`,
+	awaitHistory(t, leader, lastHour, `for a lock that is held by 127.0.0.1 with the lease \w+, as /locks/job/`,
 		`m2 cannot start: member \w+ has already been bootstrapped`, `for \d min: m2 is not connected`)
 }

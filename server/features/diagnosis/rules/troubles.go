@@ -126,7 +126,8 @@ func (m minute) rejections() []report.Trouble {
 	rejected, many := calls.ManyRejected(m.record)
 	const ownErrorsMin = 10 // other clients' calls must not hide that one client is locked out
 	worst := m.mostErrors()
-	many = many || min(rejected.Count, worst.Amount) >= max(ownErrorsMin, worst.Calls/2)
+	lockedOut := worst.Amount >= max(ownErrorsMin, worst.Calls/2) && rejected.Count >= 0.9*worst.Amount
+	many = many || lockedOut
 	if !many || rejected.Name == string(calls.ReadLimit) {
 		return nil
 	}

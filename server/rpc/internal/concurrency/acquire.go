@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"strconv"
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -27,10 +25,9 @@ type claim struct {
 	name   []byte
 	lease  int64
 	value  []byte
-	lock   bool   // an existing key keeps its value, and may have a suffix
-	unique bool   // a new key gets a suffix
-	gaveUp GaveUp // may be nil
-	lost   error  // the result if the lease ends or the key is deleted on purpose
+	lock   bool  // an existing key keeps its value, and may have a suffix
+	unique bool  // a new key gets a suffix
+	lost   error // the result if the lease ends or the key is deleted on purpose
 }
 
 // entry is a call's key in the queue of a lock or election.
@@ -44,8 +41,6 @@ type entry struct {
 	created  bool  // the mark is the creation of key
 	borrowed bool  // the mark is that of a concurrent call
 	first    bool  // at the head of the queue when the call took its place
-
-	head []byte // the first key of the queue at that time
 
 	enqueued *pb.ResponseHeader // of the transaction that gave the call its place
 	acquired *pb.ResponseHeader // of the request that found key at the head
@@ -64,12 +59,7 @@ func (q *queue) acquire(ctx context.Context, c claim) (_ *entry, err error) {
 	p := &entry{claim: c, prefix: queuePrefix(c.name)}
 	err = q.enqueue(ctx, p) // rejects an outdated token
 	if err == nil {
-		began := time.Now()
-		if err = q.awaitTurn(admitted, p); err != nil && ended(ctx) != nil && !p.first && c.gaveUp != nil {
-			digits, _, _ := strings.Cut(string(p.head[len(p.prefix):]), "-")
-			lease, _ := strconv.ParseInt(digits, 16, 64) // 0 for a key that no Lock call has made
-			c.gaveUp(ctx, time.Since(began), p.head, lease)
-		}
+		err = q.awaitTurn(admitted, p)
 	}
 	if err == nil {
 		err = ended(ctx)
@@ -124,8 +114,7 @@ func (q *queue) enqueue(ctx context.Context, p *entry) error {
 			continue
 		}
 		p.created, p.borrowed, p.enqueued = seen == nil, !r.Succeeded, r.Header
-		head := r.Responses[1].GetResponseRange().Kvs[0]
-		p.head, p.first = head.Key, head.CreateRevision == p.revision
+		p.first = r.Responses[1].GetResponseRange().Kvs[0].CreateRevision == p.revision
 		return nil
 	}
 }

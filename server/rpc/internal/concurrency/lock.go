@@ -19,7 +19,7 @@ type lockServer struct {
 	gaveUp GaveUp
 }
 
-// GaveUp is told of a call that has ended while it waited. key and lease held the lock when the wait began.
+// GaveUp is told of a call that has ended while it waited. key and lease hold the lock now.
 type GaveUp func(ctx context.Context, waited time.Duration, key []byte, lease int64)
 
 // NewLockServer returns the Lock service on top of store. gaveUp may be nil.
@@ -29,14 +29,29 @@ func NewLockServer(store Store, logger *zap.Logger, gaveUp GaveUp) lockpb.LockSe
 
 // Lock blocks until the caller's lease holds the named lock.
 func (s *lockServer) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
+	began := time.Now()
 	p, err := s.acquire(ctx, claim{
 		name: r.Name, lease: r.Lease, lock: true, unique: s.store.UniqueLockKeys(), lost: errSessionExpired,
-		gaveUp: s.gaveUp,
 	})
 	if err != nil {
+		s.reportHolder(ctx, r.Name, time.Since(began))
 		return nil, s.status(ctx, err)
 	}
 	return &lockpb.LockResponse{Header: p.acquired, Key: p.key}, nil
+}
+
+// reportHolder tells gaveUp who holds a lock, if the caller has waited in vain. A shorter wait was only an attempt.
+func (s *lockServer) reportHolder(ctx context.Context, name []byte, waited time.Duration) {
+	if s.gaveUp == nil || waited < time.Second || ended(ctx) == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	head := oldest(queuePrefix(name))
+	head.Serializable = true
+	if r, err := s.store.Range(ctx, head); err == nil && len(r.Kvs) > 0 {
+		s.gaveUp(ctx, waited, r.Kvs[0].Key, r.Kvs[0].Lease)
+	}
 }
 
 // Unlock deletes the key without checking that it belongs to a lock.
