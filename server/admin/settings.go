@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
-	"sluice/server/features/audit"
+	"sluice/server/access/auditing"
 )
 
 // Query parameters of Path. Both may be repeated. A member that reports no settings.Value.Restart supports neither.
@@ -67,5 +67,5 @@ func (cfg Config) auditSettings(r *http.Request, names []string) {
 		_, found := cfg.Registry.Get(name)
 		return !found
 	})
-	audit.From(r.Context()).Note("settings", strings.Join(known, ","))
+	auditing.From(r.Context()).Note("settings", strings.Join(known, ","))
 }

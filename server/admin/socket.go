@@ -5,7 +5,7 @@ import (
 	"net"
 	"strings"
 
-	"sluice/server/features/audit"
+	"sluice/server/access/auditing"
 )
 
 type callerKey struct{}
@@ -13,7 +13,8 @@ type callerKey struct{}
 // WithCaller lets the requests on a connection say who makes them; it is an http.Server's ConnContext.
 func WithCaller(ctx context.Context, c net.Conn) context.Context {
 	peer := peerOf(c)
-	return context.WithValue(audit.WithSocket(ctx, strings.Trim(peer, "()")), callerKey{}, peer)
+	ctx = context.WithValue(ctx, auditing.SocketKey{}, strings.Trim(peer, "()"))
+	return context.WithValue(ctx, callerKey{}, peer)
 }
 
 func callerOf(ctx context.Context) string {

@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -17,7 +16,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/daemon"
 	"sluice/server/daemon/joining"
-	"sluice/server/features/audit"
+	"sluice/server/features"
 	"sluice/server/logging"
 	"sluice/server/memory"
 )
@@ -33,19 +32,16 @@ func checkConfig(out config.Outcome, std logging.Streams) (code int) {
 	}
 	code = out.ExitCode
 	if c := out.Config; c != nil {
-		results := daemon.Check(c, time.Now())
+		results := daemon.Check(c, features.All(), time.Now())
 		report.WriteString(settingsTable(c) + "\n")
-		// Opening the pipe to look for a reader would end that reader's input.
-		if path := c.Text("audit-log"); !audit.IsStandardStream(path) {
-			if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
-				fmt.Fprintf(&problems, "warning: audit-log: %s is a pipe: lines are lost while it has no reader\n", path)
-			}
-		}
 		if joining.Pinned(c) {
 			problems.WriteString("warning: initial-restore: once the cluster serves, remove it or use latest with auto, " +
 				"or a total loss would lead to the same first state, without the writes since\n")
 		}
 		for _, r := range results {
+			if r.Warning != "" {
+				fmt.Fprintf(&problems, "warning: %s: %s\n", r.Subject, r.Warning)
+			}
 			if r.Err == nil {
 				fmt.Fprintf(&report, "ok: %s\n", r.Subject)
 				continue

@@ -10,12 +10,11 @@ import (
 	"sluice/server/cli/doctor"
 	"sluice/server/cli/gateway"
 	"sluice/server/cli/restore"
-	"sluice/server/cli/top"
 	"sluice/server/cli/tune"
 	"sluice/server/cli/undo"
 	"sluice/server/cli/usage"
 	"sluice/server/daemon"
-	"sluice/server/features/diagnosis/status"
+	"sluice/server/features"
 	"sluice/server/proxy"
 )
 
@@ -47,10 +46,13 @@ func withEnviron(name, summary string, run func(context.Context, []string, []str
 func allCommands(extra []Command) []Command { return slices.Concat(extra, builtinCommands()) }
 
 func builtinCommands() []Command {
-	return []Command{
-		withEnviron(tune.Verb, "Show or change the settings of a running member.", tune.Run),
-		withEnviron(status.Verb, status.Summary, status.Run),
-		withEnviron(top.Verb, top.Summary, top.Run),
+	commands := []Command{withEnviron(tune.Verb, "Show or change the settings of a running member.", tune.Run)}
+	for _, f := range features.All() {
+		for _, c := range f.Commands {
+			commands = append(commands, withEnviron(c.Name, c.Summary, c.Run))
+		}
+	}
+	return append(commands, []Command{
 		withEnviron(usage.Verb, usage.Summary, usage.Run),
 		withinMemoryLimit(Command{undo.HistoryVerb, undo.HistorySummary, func(in Invocation) (int, os.Signal) {
 			return undo.History(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
@@ -71,5 +73,5 @@ func builtinCommands() []Command {
 			return proxy.Run(in.Args, in.Streams, host)
 		}},
 		Tool(completionVerb, "Print the completion script for bash, zsh or fish.", runCompletion),
-	}
+	}...)
 }

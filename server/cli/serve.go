@@ -18,6 +18,7 @@ import (
 	"sluice/runtime/workers/repair"
 	"sluice/server/config"
 	"sluice/server/daemon"
+	"sluice/server/features"
 	"sluice/server/logging"
 	"sluice/server/serving"
 )
@@ -81,7 +82,7 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	d, err := daemon.Listen(ctx, cfg, log.Logger, log.Dropped)
+	d, err := daemon.Listen(ctx, cfg, features.All(), log.Logger, log.Dropped)
 	if err == nil {
 		d.OwnsProcess = true
 		detectMemory(d, cfg, log.Logger)

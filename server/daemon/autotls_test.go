@@ -46,7 +46,7 @@ func TestCheckRejectsZeroValidityIfACertificateMustBeGenerated(t *testing.T) {
 		out := config.Parse(config.Input{Args: []string{
 			"sluice", "--data-dir=" + dir, "--peer-auto-tls", "--self-signed-cert-validity=0",
 		}})
-		return slices.ContainsFunc(Check(out.Config, time.Now()), func(r CheckResult) bool { return r.Err != nil })
+		return slices.ContainsFunc(Check(out.Config, nil, time.Now()), func(r CheckResult) bool { return r.Err != nil })
 	}
 	if !fails() {
 		t.Error("the check passes, but the member could not start")

@@ -32,13 +32,14 @@ import (
 type CheckResult struct {
 	Subject string // the settings that name it
 	Err     error
+	Warning string
 }
 
 // Check finds the problems that would stop a member or make it ignore a setting, as far as that is possible without
 // writing a file, opening the member's data or using the network. It completes c as Listen does.
-func Check(c *config.Config, now time.Time) (results []CheckResult) {
-	add := func(subject string, err error) { results = append(results, CheckResult{subject, err}) }
-	ignoreUnusable(c)
+func Check(c *config.Config, features []Feature, now time.Time) (results []CheckResult) {
+	add := func(subject string, err error) { results = append(results, CheckResult{Subject: subject, Err: err}) }
+	ignoreUnusable(c, features)
 	for _, ignored := range c.Ignored {
 		add(ignored.Source, ignored.Err)
 	}
@@ -60,12 +61,14 @@ func Check(c *config.Config, now time.Time) (results []CheckResult) {
 		add("initial-restore", err)
 	}
 	for _, output := range c.LogOutputs {
-		if isLogFile(output) {
-			add("log-outputs", checkLogFile(logging.FilePath(output), c.LogRotation))
+		if IsLogFile(output) {
+			add("log-outputs", CheckLogFile(logging.FilePath(output), c.LogRotation))
 		}
 	}
-	if c.Text("audit-log") != "" {
-		add("audit-log", checkAuditLog(c))
+	for _, f := range features {
+		if f.Check != nil && f.Check(c).Subject != "" {
+			results = append(results, f.Check(c))
+		}
 	}
 	if archive := archiveOptions(c); archive.URL != "" {
 		subject := "archive-url"
@@ -91,7 +94,7 @@ func checkSockets(c *config.Config) (results []CheckResult) {
 	check := func(setting string, urls config.URLs) {
 		for _, u := range urls {
 			if path, ok := config.Unix(u); ok && !strings.HasPrefix(path, "@") {
-				results = append(results, CheckResult{setting, checkWritable(filepath.Dir(path))})
+				results = append(results, CheckResult{Subject: setting, Err: checkWritable(filepath.Dir(path))})
 			}
 		}
 	}
@@ -197,8 +200,8 @@ func checkAccess(path string, mode uint32) error {
 // CheckLogOutputs returns an error if one of the log outputs cannot be opened. It creates no file.
 func CheckLogOutputs(c *config.Config) (err error) {
 	for _, output := range c.LogOutputs {
-		if isLogFile(output) {
-			err = errors.Join(err, checkLogFile(logging.FilePath(output), c.LogRotation))
+		if IsLogFile(output) {
+			err = errors.Join(err, CheckLogFile(logging.FilePath(output), c.LogRotation))
 		} else if output == config.JournalOutput {
 			err = errors.Join(err, logging.CheckJournal())
 		}
@@ -206,11 +209,13 @@ func CheckLogOutputs(c *config.Config) (err error) {
 	return err
 }
 
-func isLogFile(output string) bool {
+// IsLogFile reports whether one of --log-outputs names a file.
+func IsLogFile(output string) bool {
 	return !slices.Contains([]string{"default", "stderr", "stdout", config.JournalOutput}, output)
 }
 
-func checkLogFile(path string, rotated bool) error {
+// CheckLogFile returns an error if a log cannot be opened at path. It creates no file.
+func CheckLogFile(path string, rotated bool) error {
 	switch info, err := os.Stat(path); {
 	case path == "":
 		return errors.New("an output is empty")
@@ -237,19 +242,19 @@ func checkTLSFiles(c *config.Config, now time.Time) (results []CheckResult) {
 		{"trace-cert-file", "trace-key-file"},
 	} {
 		if cert, key := file(pair[0]), file(pair[1]); cert != "" || key != "" {
-			results = append(results, CheckResult{pair[0] + ", " + pair[1], checkKeyPair(cert, key, now)})
+			results = append(results, CheckResult{Subject: pair[0] + ", " + pair[1], Err: checkKeyPair(cert, key, now)})
 		}
 	}
 	for _, setting := range []string{
 		"trusted-ca-file", "peer-trusted-ca-file", "discovery-cacert", "trace-trusted-ca-file",
 	} {
 		if path := file(setting); path != "" {
-			results = append(results, CheckResult{setting, keyfile.AddCAs(x509.NewCertPool(), path)})
+			results = append(results, CheckResult{Subject: setting, Err: keyfile.AddCAs(x509.NewCertPool(), path)})
 		}
 	}
 	for _, setting := range []string{"client-crl-file", "peer-crl-file"} {
 		if path := file(setting); path != "" {
-			results = append(results, CheckResult{setting, checkRevocations(path)})
+			results = append(results, CheckResult{Subject: setting, Err: checkRevocations(path)})
 		}
 	}
 	return results

@@ -22,7 +22,7 @@ func checkErrors(t *testing.T, args ...string) (failed string) {
 	if parsed.Config == nil {
 		t.Fatalf("%q: %s %v", args, parsed.Stderr, parsed.Notices)
 	}
-	for _, r := range Check(parsed.Config, time.Now()) {
+	for _, r := range Check(parsed.Config, nil, time.Now()) {
 		if r.Err != nil {
 			failed += r.Subject + ": " + r.Err.Error() + "\n"
 		}

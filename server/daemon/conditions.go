@@ -14,13 +14,11 @@ import (
 	"sluice/server/conn/clientconn"
 	"sluice/server/daemon/joining"
 	"sluice/server/daemon/lockout"
-	"sluice/server/features/diagnosis/rules"
 )
 
 // reportConditions connects the daemon's own checks to the member's conditions.
 func (d *Daemon) reportConditions() {
 	set := &d.conditions
-	set.Probe("ignored", func() []condition.Condition { return rules.Ignored(d.ignoredSettings()) })
 	if err := joining.CheckLatest(d.cfg); err != nil {
 		set.Report("latest", condition.Setting.Warn("{member} could not use its --initial-restore: %v.", err))
 	}
@@ -33,13 +31,8 @@ func (d *Daemon) reportConditions() {
 			"has the --initial-restore of an earlier restore, which lacks the writes since. Restart it with "+
 			"--initial-restore=latest, and without --timeline, --to-revision or --to-time."))
 	}
-	set.Probe("disk", func() []condition.Condition { return rules.Stalled(errorText(d.member.Stalled())) })
-	set.Probe("volume", func() []condition.Condition { return rules.LowVolume(errorText(d.member.LowSpace())) })
 	set.Probe("peer-url", d.checkPeerURL)
-	set.Probe("credentials", func() []condition.Condition { return rules.Credentials(d.credentialStates()) })
 	set.Probe("open-peer-url", d.checkOpenPeerURL)
-	set.Probe("clock", d.checkClock)
-	set.Probe("telemetry", d.checkTelemetry)
 	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
 		set.Probe("peer-certificate", func() []condition.Condition { return d.checkPeerCertificates(listener) })
 	}
@@ -79,20 +72,6 @@ func (d *Daemon) watchClientFiles() (handshake func(*clientconn.Conn, error), er
 	return check.Handshake, nil
 }
 
-func (d *Daemon) checkTelemetry() []condition.Condition {
-	exportFailing, logDropping := d.telemetryLosses()
-	report, lost := d.traceLoss.Report()
-	return append(rules.Telemetry(exportFailing, logDropping),
-		condition.If(lost && !exportFailing, condition.Telemetry.Warn("{member} %s", report))...)
-}
-
-func errorText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
-}
-
 // checkPeerCertificates judges this member's certificates as a peer with the same CA file would. Established
 // connections hide a bad renewal until the next restart. It only warns, because the peers may trust other CAs.
 func (d *Daemon) checkPeerCertificates(listener *tls.Config) []condition.Condition {
@@ -118,20 +97,6 @@ func (d *Daemon) checkPeerCertificates(listener *tls.Config) []condition.Conditi
 	}
 	return condition.If(err != nil, condition.PeerCertificate.Warn("Peers would reject %s of {member}: %v. "+
 		"Restart no member until this is corrected.", file, err))
-}
-
-// checkClock compares this member's clock with those of its connected peers, as of their last probes.
-func (d *Daemon) checkClock() []condition.Condition {
-	var peers []rules.PeerClock
-	members := d.member.Tables().Members.List()
-	for _, link := range d.transport.Status() {
-		for _, m := range members {
-			if m.ID == link.ID && m.Name != "" && !link.Active.IsZero() && link.RoundTrip > 0 {
-				peers = append(peers, rules.PeerClock{Name: m.Name, Ahead: link.ClockDrift, RoundTrip: link.RoundTrip})
-			}
-		}
-	}
-	return rules.Clock(peers)
 }
 
 // verifyChain ignores an expiry, which has a condition of its own.

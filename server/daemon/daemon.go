@@ -33,10 +33,6 @@ import (
 	"sluice/server/daemon/elsewhere"
 	"sluice/server/daemon/joining"
 	"sluice/server/daemon/savedsettings"
-	"sluice/server/daemon/selfcheck"
-	"sluice/server/features/audit"
-	"sluice/server/features/diagnosis/incidents"
-	"sluice/server/features/diagnosis/statuspage"
 	"sluice/server/machine"
 	"sluice/server/memory"
 	"sluice/server/rpc"
@@ -72,7 +68,6 @@ type Daemon struct {
 	clients        *rpc.Server
 	local          *grpc.ClientConn // from the JSON gateway to the gRPC services
 	web            *web.Web
-	pipeline       *statuspage.Pipeline
 	handler        http.Handler // of the client URLs
 	endpoints      []*transport.Endpoint
 	peers          []*httpServer
@@ -87,21 +82,20 @@ type Daemon struct {
 	saved          *savedsettings.File
 	memory         memory.Plan
 	admin          *httpServer // the admin socket; nil without one
+	adminRoutes    admin.Config
 
 	clientConnState func(net.Conn, http.ConnState)
 
-	audit      *audit.Log // nil without one
 	logDropped func() uint64
-	lossRises  selfcheck.Rises
 	traceLoss  *traceloss.Window // nil unless tracing is enabled
-	quotaRises selfcheck.Rises
-	conditions condition.Set // of the daemon and its member
+	conditions condition.Set     // of the daemon and its member
+	loads      *loads.Tracker
+	events     *event.Log
 
-	loads         *loads.Tracker
-	events        *event.Log
-	incidents     *incidents.History
-	top           http.Handler
-	stopRecording func() // ends the task of recordIncidents, and waits for it
+	features     []Feature
+	host         Host
+	hooks        []Hooks
+	stopFeatures func()
 
 	initialized bool // the data directory already had a WAL
 
@@ -119,14 +113,16 @@ type Daemon struct {
 
 // Listen binds the peer, client and metrics URLs. The daemon takes ownership of cfg. The caller must follow up with
 // Start or Release. logDropped reports the number of dropped log lines. ctx may carry a machine.Machine.
-func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped func() uint64) (*Daemon, error) {
-	ignoreUnusable(cfg)
+func Listen(
+	ctx context.Context, cfg *config.Config, features []Feature, log *zap.Logger, logDropped func() uint64,
+) (*Daemon, error) {
+	ignoreUnusable(cfg, features)
 	logIgnored(log, cfg.Ignored)
 	events := new(event.Log)
 	log = events.Tap(log)
 	d := &Daemon{
-		loads: loads.NewTracker(),
-		cfg:   cfg, log: log, events: events, stopRecording: func() {}, metrics: metrics.New(cfg.Metrics == "extensive"),
+		loads: loads.NewTracker(), features: features, stopFeatures: func() {},
+		cfg: cfg, log: log, events: events, metrics: metrics.New(cfg.Metrics == "extensive"),
 		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},
 		logDropped: logDropped, machine: machine.FromContext(ctx),
 	}
@@ -148,7 +144,7 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 
 // open opens the data directory and builds the member and its services without running them.
 func (d *Daemon) open(ctx context.Context) error {
-	if err := d.openAuditLog(); err != nil {
+	if err := d.attachFeatures(); err != nil {
 		return err
 	}
 	if err := d.buildTracer(); err != nil {
@@ -163,7 +159,11 @@ func (d *Daemon) open(ctx context.Context) error {
 	member.Tokens, member.AwaitReaders, member.OwnsProcess = tokens, d.AwaitReaders, d.OwnsProcess
 	if d.member, err = runtime.New(ctx, member); err != nil {
 		d.logStartError("bootstrap failed", err)
-		d.tellOfFailedStart(ctx, err)
+		for _, h := range d.hooks {
+			if h.StartFailed != nil {
+				h.StartFailed(ctx, err)
+			}
+		}
 		return err
 	}
 	if err := d.buildServices(ctx); err != nil {
@@ -190,7 +190,11 @@ func (d *Daemon) Start(ctx context.Context) error {
 	d.log.Info(message, zap.String("local-member-id", text.Hex(d.member.MemberID())),
 		zap.String("cluster-id", text.Hex(d.member.ClusterID())), zap.Uint64("commit-index", d.member.CommitIndex()))
 	d.warnPeerURLMismatch()
-	d.recordStart()
+	for _, h := range d.hooks {
+		if h.Starting != nil {
+			h.Starting()
+		}
+	}
 	d.runTracer(ctx)
 	d.serveWhileJoining()
 	d.member.Start(ctx)
@@ -199,9 +203,9 @@ func (d *Daemon) Start(ctx context.Context) error {
 	}
 	d.restoreSaved()
 	d.servePeersAndMetrics()
-	d.serveAdmin(d.audit.HTTP(admin.CheckDataDir(d.cfg.DataDir, d.whileJoining(admin.Local(d.adminConfig())))))
+	d.serveAdmin(d.host.Audit.HTTP(admin.CheckDataDir(d.cfg.DataDir, d.whileJoining(admin.Local(d.adminRoutes)))))
 	d.startClients(ctx)
-	d.recordIncidents(ctx)
+	d.runFeatures(ctx)
 	return nil
 }
 
@@ -261,7 +265,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	d.clients.Shutdown(ctx)
 	cancel()
-	d.stopRecording()
+	d.stopFeatures()
 	d.cancelClients()
 	d.cancel()
 	for _, s := range d.metricsServers {
@@ -276,7 +280,11 @@ func (d *Daemon) Stop(grace time.Duration) error {
 	ctx, cancel = context.WithTimeout(context.Background(), d.cfg.RequestTimeout()+stopExtra)
 	err := d.member.Stop(ctx)
 	cancel()
-	d.recordStop(err)
+	for _, h := range d.hooks {
+		if h.Stopped != nil {
+			h.Stopped(err)
+		}
+	}
 	for _, s := range d.peers {
 		d.log.Info("stopping serving peer traffic", zap.String("address", s.listener.Addr().String()))
 		s.stop()
@@ -289,7 +297,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 		_ = e.Close() // not served if the member failed before it was ready
 	}
 	d.tasks.Wait()
-	d.closeAuditLog()
+	d.closeFeatures()
 	d.log.Info("closed etcd server", names...)
 	return err
 }
@@ -319,7 +327,7 @@ func (d *Daemon) Release() {
 		d.clients.Shutdown(context.Background())
 	}
 	d.tasks.Wait()
-	d.closeAuditLog()
+	d.closeFeatures()
 }
 
 // Member returns the member of a started daemon.

@@ -44,6 +44,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// AllFeatures is set by TestMain, because the features import this package.
+var AllFeatures []Feature
+
 // startWithEveryMetric starts a member that has registered every metric. All but the counters also have a series.
 func startWithEveryMetric(t *testing.T, flags ...string) *Daemon {
 	parsed := config.Parse(config.Input{
@@ -58,7 +61,7 @@ func startWithEveryMetric(t *testing.T, flags ...string) *Daemon {
 	if parsed.Config == nil {
 		t.Fatalf("%s %v", parsed.Stderr, parsed.Notices)
 	}
-	d, err := Listen(t.Context(), parsed.Config, zap.NewNop(), func() uint64 { return 0 })
+	d, err := Listen(t.Context(), parsed.Config, AllFeatures, zap.NewNop(), func() uint64 { return 0 })
 	must(t, err)
 	t.Cleanup(d.Release)
 	must(t, d.Start(t.Context()))

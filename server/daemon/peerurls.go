@@ -13,7 +13,6 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/access/redact"
 	"sluice/server/daemon/selfcheck"
-	"sluice/server/features/diagnosis/rules"
 	"sluice/stages/replicate/peer"
 )
 
@@ -51,7 +50,9 @@ func (d *Daemon) undialled() bool {
 
 // checkPeerURL also gives the command that stores the advertised URLs, if the member listens at them.
 func (d *Daemon) checkPeerURL() []condition.Condition {
-	found := rules.PeerURL(d.peerURLMismatch())
+	mismatch := d.peerURLMismatch()
+	found := condition.If(mismatch != "", condition.PeerURL.Bad("{member} does not listen at its peer URL: %s. "+
+		"Restart no other member until this is corrected.", mismatch))
 	urls := d.peerURLs()
 	stale := urls.Stale() != ""
 	urls.Stored = urls.Advertised.Strings()

@@ -76,7 +76,8 @@ func (d *Daemon) memberConfig() runtime.Config {
 		RuleChanges: shares.Changes,
 	})
 	cfg.Settings, cfg.RepairTransport = d.settings, d.newRepairTransport()
-	cfg.Conditions, cfg.Auto, cfg.Audit = &d.conditions, d.autoOptions(), d.audit.Automatic
+	d.host.Neighbours, d.host.Requests = cfg.Neighbours, cfg.RepairTransport
+	cfg.Conditions, cfg.Auto, cfg.Audit = &d.conditions, d.autoOptions(), d.host.Audit.Automatic
 	cfg.Clock, cfg.CPU, cfg.Events = d.machine.Clock, d.machine.CPU, d.events
 	cfg.Disk, cfg.SegmentBytes = d.machine.Disk, d.machine.SegmentBytes
 	sizeMember(&cfg, &d.memory)
@@ -101,24 +102,24 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	d.others = d.newOthersProbe()
 	services.Ready, services.ServedElsewhere = d.member.Ready(), d.servedElsewhere
 	services.ConnState, services.Shares = d.clientConnState, d.member.Shares
-	services.Audit, services.BackupRole = d.audit, c.Text("backup-role")
+	services.Audit, services.BackupRole = d.host.Audit, c.Text("backup-role")
 	services.MaintenanceRole, services.Clients = c.Text("maintenance-role"), d.loads
 	if services.Handshake, err = d.watchClientFiles(); err != nil {
 		return err
 	}
 	d.clients = rpc.New(services, d.member)
 	d.reportConditions()
-	d.top, d.incidents = d.newTop(), d.newIncidents()
-	d.pipeline = d.newPipeline()
 	d.settings.Add(d.tunable()...)
 	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg),
 		selfcheck.Collector{Shared: d.sharedSettings, PeerURLMismatch: d.peerURLMismatch, Alarms: m.Alarms})
 	pages := web.Config{
-		Admin:  d.audit.HTTP(admin.Remote(d.adminConfig())),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
-		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipelinePage(),
+		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist,
 		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace, ServedElsewhere: d.servedElsewhere,
 	}
+	d.adminRoutes = d.adminConfig()
+	d.serveFeatures(&pages)
+	pages.Admin = d.host.Audit.HTTP(admin.Remote(d.adminRoutes))
 	for _, u := range slices.Concat(c.AdvertiseClientURLs, c.AdvertisePeerURLs) {
 		pages.AdvertisedHosts = append(pages.AdvertisedHosts, u.Hostname())
 	}
@@ -130,7 +131,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 			return fmt.Errorf("connect the gateway: %w", err)
 		}
 		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
-			Conn: d.audit.GatewayConn(unserved.GatewayConn(clientconn.GatewayConn(d.local))), Logger: d.log,
+			Conn: d.host.Audit.GatewayConn(unserved.GatewayConn(clientconn.GatewayConn(d.local))), Logger: d.log,
 			BodyBytesMax:   jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes,
 			AuthEnabled:    func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
 			TxnOpsMax:      int(c.TxnOpsMax),
@@ -139,7 +140,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		pages.Gateway = d.audit.Gateway(pages.Gateway)
+		pages.Gateway = d.host.Audit.Gateway(pages.Gateway)
 	}
 	d.web = web.New(pages)
 	d.handler = d.roles().HTTP(unserved.Gateway(d.tracer, d.web.Client()))

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"net/http"
 	"path/filepath"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"sluice/runtime/quota/usage"
 	"sluice/runtime/settings"
 	"sluice/server/admin"
-	"sluice/server/admin/adminsocket"
 	"sluice/server/config"
 	"sluice/server/daemon/savedsettings"
 	"sluice/server/report"
@@ -61,11 +59,10 @@ func (d *Daemon) adminConfig() admin.Config {
 		Registry: d.settings, Logger: d.log, AuthEnabled: memberAdapter{d.member}.AuthEnabled,
 		CheckToken: d.checkToken, CheckPassword: d.checkPassword,
 		CheckCertificate: func(ctx context.Context) error { return d.checkCaller(ctx, "") },
-		Instance:         admin.Instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
-		Save:     func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
-		Forget:   func(names []string) error { return d.saved.Forget(names) },
-		Describe: func(values []settings.Value) { d.saved.Describe(values) },
-		Queries:  map[string]http.Handler{admin.TopPath: d.top, admin.IncidentsPath: d.incidents},
+		Instance:         admin.Instance,
+		Save:             func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
+		Forget:           func(names []string) error { return d.saved.Forget(names) },
+		Describe:         func(values []settings.Value) { d.saved.Describe(values) },
 		Usage: func(ctx context.Context, q usage.Query) (usage.Report, error) {
 			return d.member.Usage(ctx, q)
 		},
@@ -94,32 +91,4 @@ func (d *Daemon) process() report.Process {
 		p.Socket = d.admin.url.Path
 	}
 	return p
-}
-
-// plainEndpoint returns the member's client address, or "" if it needs TLS files, whose location is unknown here.
-func (d *Daemon) plainEndpoint() string {
-	if urls := d.cfg.AdvertiseClientURLs; len(urls) > 0 && urls[0].Scheme == "http" {
-		return urls[0].Host
-	}
-	return ""
-}
-
-// tuneFlags returns the flags with which sluice tune reaches this cluster from this member's machine.
-func (d *Daemon) tuneFlags() []string {
-	switch endpoint := d.plainEndpoint(); {
-	case endpoint == "":
-		return []string{"--cluster", "--data-dir", d.process().DataDir}
-	case memberAdapter{d.member}.AuthEnabled():
-		return []string{"--cluster", "--endpoint", endpoint, "--user", "root"}
-	default:
-		return []string{"--cluster", "--endpoint", endpoint}
-	}
-}
-
-// tuneReaches reports whether sluice tune with tuneFlags can change a member.
-func (d *Daemon) tuneReaches(member *report.Tuning) bool {
-	if d.plainEndpoint() != "" && (memberAdapter{d.member}).AuthEnabled() {
-		return true
-	}
-	return adminsocket.IsOwn(member.Socket)
 }

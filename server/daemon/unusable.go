@@ -12,10 +12,14 @@ import (
 
 // ignoreUnusable ignores the variables and file keys of Sluice's own settings that fail only when their feature is set
 // up. Any other error recurs at that point, and is reported there.
-func ignoreUnusable(c *config.Config) {
+func ignoreUnusable(c *config.Config, features []Feature) {
 	_ = c.Tolerate(func(c *config.Config) error { return archiveOptions(c).Check() })
 	_ = c.Tolerate(checkExporter)
-	_ = c.Tolerate(checkAuditLog)
+	for _, f := range features {
+		if f.Check != nil {
+			_ = c.Tolerate(func(c *config.Config) error { return f.Check(c).Err })
+		}
+	}
 	_ = c.Tolerate(joining.CheckState)
 	_ = c.Tolerate(func(c *config.Config) error { return adminsocket.CheckPath(c.AdminSocket) })
 }

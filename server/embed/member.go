@@ -15,6 +15,7 @@ import (
 	"sluice/runtime/workers/repair"
 	"sluice/server/config"
 	"sluice/server/daemon"
+	"sluice/server/features"
 )
 
 var (
@@ -73,7 +74,7 @@ func listen(ctx context.Context, cfg Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := daemon.Listen(ctx, parsed, cfg.Logger, func() uint64 { return 0 }) // no log queue, so no drops
+	d, err := daemon.Listen(ctx, parsed, features.All(), cfg.Logger, func() uint64 { return 0 }) // it drops no line
 	if err != nil {
 		return nil, err
 	}

@@ -7,18 +7,18 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/server/access/auditing"
 	"sluice/server/access/caller"
-	"sluice/server/features/audit"
 )
 
-// AuditedRequest implements audit.Carrier.
+// AuditedRequest implements auditing.Carrier.
 func (c *call) AuditedRequest() any {
 	if c.kind == callWatch && c.watch.kind != watchCreate {
 		return nil
 	}
 	return [...]any{
 		callRange: &c.rng, callPut: &c.put, callDelete: &c.del, callTxn: &c.txn, callCompact: &c.compact,
-		callKeepAlive: (*audit.Renewal)(&c.lease), callWatch: &c.watch.create,
+		callKeepAlive: (*auditing.Renewal)(&c.lease), callWatch: &c.watch.create,
 	}[c.kind]
 }
 

@@ -11,8 +11,8 @@ import (
 
 	"sluice/internal/event"
 	"sluice/internal/loads"
+	"sluice/server/access/auditing"
 	"sluice/server/conn/clientconn"
-	"sluice/server/features/audit"
 	"sluice/server/h2"
 	"sluice/server/rpc/response"
 	"sluice/stages/courtesy"
@@ -94,9 +94,9 @@ type Config struct {
 	RecheckWatches bool
 	// BackupRole may take snapshots, and MaintenanceRole may compact, defragment, hash and disarm alarms.
 	BackupRole, MaintenanceRole string
-	Audit                       *audit.Log // nil audits nothing
-	Events                      *event.Log // gets the administrators' acts; may be nil
-	Defragments                 bool       // the member does so by itself; see apply.CountedSize
+	Audit                       auditing.Log // nil audits nothing
+	Events                      *event.Log   // gets the administrators' acts; may be nil
+	Defragments                 bool         // the member does so by itself; see apply.CountedSize
 
 	Writes  *h2.WriteLimit // queues writes within IncomingBytesMax; nil: none wait
 	Metrics *metrics.Metrics

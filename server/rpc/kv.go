@@ -13,8 +13,8 @@ import (
 	"sluice/internal/changed"
 	"sluice/runtime"
 	"sluice/runtime/acts"
+	"sluice/server/access/auditing"
 	"sluice/server/conn/clientconn"
-	"sluice/server/features/audit"
 	"sluice/server/rpc/calltrace"
 	"sluice/server/rpc/internal/release"
 	"sluice/server/rpc/internal/writebudget"
@@ -201,11 +201,11 @@ func (s *Server) submit(ctx context.Context, r *wire.Request, lane propose.Lane)
 	case err != nil:
 		return res, err
 	case errors.Is(res.Err, mvcc.ErrAnswerTooLarge):
-		audit.From(ctx).SetRevision(res.Revision)
+		auditing.From(ctx).SetRevision(res.Revision)
 		return res, s.appliedWithoutResponse(res.Revision)
 	}
 	if v, ok := errors.AsType[changed.Value](res.Err); ok {
-		audit.From(ctx).SetRevision(res.Revision)
+		auditing.From(ctx).SetRevision(res.Revision)
 		return res, status.Errorf(codes.DataLoss, "%s; the request was applied at revision %d, but has no response",
 			describeChanged(v), res.Revision)
 	}

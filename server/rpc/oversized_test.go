@@ -2,19 +2,16 @@ package rpc
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/features/audit"
+	"sluice/server/access/auditing"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
-	"sluice/tests/testkit/wait"
 )
 
 // oversizedMember reports every write as applied with a response above the limit.
@@ -34,16 +31,20 @@ func TestOversizedWriteResponseNamesTheRevision(t *testing.T) {
 	}
 }
 
+// auditedCall keeps the revision that it is told of.
+type auditedCall struct {
+	auditing.Call
+	revision int64
+}
+
+func (c *auditedCall) SetRevision(revision int64) { c.revision = revision }
+
 func TestWriteWithoutAResponseIsAuditedWithItsRevision(t *testing.T) {
-	file := noError(os.Create(filepath.Join(t.TempDir(), "log")))(t)
-	log := audit.New(file, audit.Writes)
-	s := New(Config{Audit: log}, oversizedMember{newTestMember(t)})
-	defer s.Shutdown(wait.Context(t))
-	ctx, call := s.audit.Begin(wait.Context(t), "/etcdserverpb.KV/Txn")
-	_, err := s.write(ctx, &wire.Request{Txn: &wire.TxnRequest{}})
-	s.audit.End(call, nil, err)
-	noError(0, log.Close())(t)
-	if line := noError(os.ReadFile(file.Name()))(t); !strings.Contains(string(line), `Exhausted","revision":42`) {
-		t.Errorf("got %s", line)
+	s := New(Config{}, oversizedMember{newTestMember(t)})
+	defer s.Shutdown(within(t))
+	call := &auditedCall{Call: auditing.Off}
+	_, err := s.write(context.WithValue(within(t), auditing.CallKey{}, call), &wire.Request{Txn: &wire.TxnRequest{}})
+	if err == nil || call.revision != 42 {
+		t.Errorf("got %v, and the revision %d", err, call.revision)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/loads"
-	"sluice/server/features/audit"
+	"sluice/server/access/auditing"
 	"sluice/server/h2"
 	"sluice/server/rpc/calltrace"
 	"sluice/server/rpc/response"
@@ -240,9 +240,9 @@ type countedStream struct {
 	server  *Server
 	from    sender
 	traced  *calltrace.Call // nil without a tracer
-	audited *audit.Call     // nil without an audit log
-	ranged  bool            // it is a RangeStream, which is counted as one call at its end
-	sent    int             // bytes of a RangeStream
+	audited auditing.Call
+	ranged  bool // it is a RangeStream, which is counted as one call at its end
+	sent    int  // bytes of a RangeStream
 }
 
 func (c *countedStream) Context() context.Context { return c.ctx }

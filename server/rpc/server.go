@@ -17,8 +17,8 @@ import (
 
 	"sluice/internal/gates"
 	"sluice/internal/loads"
+	"sluice/server/access/auditing"
 	"sluice/server/conn/transport"
-	"sluice/server/features/audit"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/concurrency"
 	"sluice/server/rpc/internal/readlimit"
@@ -52,7 +52,7 @@ type Server struct {
 	releases  release.Gate
 	watches   *watchsend.Senders
 	transport *transport.Server
-	audit     *audit.Calls // nil without an audit log
+	audit     auditing.Calls
 
 	stopping       atomic.Bool // Shutdown sets it
 	readLimits     readlimit.Limiter
@@ -100,7 +100,7 @@ func New(cfg Config, m Member) *Server {
 		Open: m.OpenWatch, Header: s.header, Fenced: fenced, Auth: s.authTable, Recheck: cfg.RecheckWatches,
 		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Tracer: cfg.Tracer, Logger: s.logger, Now: cfg.Now, Loads: s.loads,
 	})
-	s.audit = cfg.Audit.Calls(s.identifyForAudit)
+	s.audit = cmp.Or[auditing.Log](cfg.Audit, auditing.Off).Calls(s.identifyForAudit)
 	s.transport = s.newTransport()
 	return s
 }

@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/server/features/diagnosis/statuspage"
 	"sluice/server/serving"
 	"sluice/tracing/metrics"
 )
@@ -122,14 +121,13 @@ func (w *Web) Metrics() http.Handler {
 // of next's rules for foreign pages.
 func beside(own, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case statuspage.PagePath, statuspage.JSONPath, statuspage.RunbooksPath, statuspage.TopPath,
-			statuspage.IncidentsPath:
+		switch path := r.URL.Path; {
+		case path == "/pipeline", path == "/pipeline.json", strings.HasPrefix(path, "/pipeline/"):
 			if own != nil {
 				own.ServeHTTP(rw, r)
 				return
 			}
-		case "/":
+		case path == "/":
 			if own != nil && r.Method == http.MethodGet && strings.Contains(r.Header.Get("Accept"), "text/html") {
 				leadToPipeline(rw)
 				return

@@ -40,6 +40,26 @@ func layer(pkg string) (rank int, room string) {
 	}
 }
 
+// featureOf returns the optional feature that a package belongs to, or "".
+func featureOf(pkg string) string {
+	rest, below := strings.CutPrefix(pkg, "server/features/")
+	if !below {
+		return ""
+	}
+	feature, _, _ := strings.Cut(rest, "/")
+	return feature
+}
+
+// mayUseFeatures reports whether a file is the list of features, or is needed neither by the program nor by the
+// conformance suite.
+func mayUseFeatures(path string) bool {
+	if strings.HasPrefix(path, "tests/conformance/") || strings.HasPrefix(path, testkitRoom) {
+		return false
+	}
+	return path == "server/features/features.go" || strings.HasSuffix(path, "_test.go") ||
+		strings.HasPrefix(path, "tests/") || strings.HasPrefix(path, "bench/diagnoses/")
+}
+
 // oracleModule is the reference's daemon.
 const oracleModule = "go.etcd.io/etcd/" + "server"
 
@@ -64,6 +84,9 @@ func TestImportsPointOneWay(t *testing.T) {
 			to, ok := strings.CutPrefix(name, "sluice/")
 			if !ok {
 				continue
+			}
+			if feature := featureOf(to); feature != "" && feature != featureOf(from) && !mayUseFeatures(path) {
+				t.Errorf("%s imports %s: only server/features/features.go names an optional feature", path, name)
 			}
 			toRank, toRoom := layer(to)
 			forTests := strings.HasPrefix(to, "bench/process") || to == "bench/programs" || toRoom == testkitRoom

@@ -16,7 +16,7 @@ import (
 	"sluice/server/admin"
 	"sluice/server/admin/adminclient"
 	"sluice/server/admin/adminsocket"
-	"sluice/server/features/diagnosis/rules"
+	"sluice/server/features"
 	"sluice/server/report"
 )
 
@@ -45,7 +45,7 @@ func (c *Client) AdviseSince(ctx context.Context, mark Mark) (report.Advice, err
 	}
 	// Over a socket, this command has not needed the credentials that other members' client URLs require.
 	root := cluster.Auth && (!c.conn.Used.Socket || c.conn.Target.User != "" || c.conn.Target.Token != "")
-	return cluster.WithCommands(rules.Advise(cluster.Report, mark.report), c.flags(), func(member *report.Tuning) bool {
+	return cluster.WithCommands(judge(cluster.Report, mark.report), c.flags(), func(member *report.Tuning) bool {
 		return root || adminsocket.IsOwn(member.Socket)
 	}), nil
 }
@@ -211,4 +211,14 @@ func (m *Member) quotas(ctx context.Context) ([]quota, error) {
 		return nil, err
 	}
 	return response.Quotas, nil
+}
+
+// judge gives the advice for the interval between two reports, if the program has a feature that can.
+func judge(now, since report.Report) report.Advice {
+	for _, f := range features.All() {
+		if f.Advise != nil {
+			return f.Advise(now, since)
+		}
+	}
+	return report.Advice{Summary: "This program was built without the diagnosis."}
 }

@@ -118,8 +118,8 @@ func (s *Server) newGRPC(calls *drain.GRPC, workers int, extra ...grpc.ServerOpt
 	if workers > 0 {
 		opts = append(opts, grpc.NumStreamWorkers(uint32(min(workers, grpcWorkersMax))))
 	}
-	if s.cfg.Audit != nil {
-		opts = append(opts, grpc.StatsHandler(s.cfg.Audit.Stats()))
+	if handler := s.cfg.Audit.Stats(); handler != nil {
+		opts = append(opts, grpc.StatsHandler(handler))
 	}
 	g := grpc.NewServer(opts...)
 	s.cfg.Register(s.cfg.Audit.Registrar(rejected.Registrar(g)))

@@ -8,6 +8,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -22,9 +23,9 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 
+	"sluice/server/access/auditing"
 	"sluice/server/conn/clientconn"
 	"sluice/server/conn/drain"
-	"sluice/server/features/audit"
 	"sluice/server/h2"
 	"sluice/stages/courtesy"
 	"sluice/tracing"
@@ -37,7 +38,7 @@ type Config struct {
 	Codec    encoding.CodecV2
 	Unary    grpc.UnaryServerInterceptor
 	Stream   grpc.StreamServerInterceptor
-	Audit    *audit.Calls // is told of calls that reach no handler; may be nil
+	Audit    auditing.Calls // is told of calls that reach no handler; may be nil
 	// Refused is also told of them, by the native transport only. It may be nil.
 	Refused func(ctx context.Context, method string, err error)
 	// Tracer counts the other attempts that reach no handler. It may be nil.
@@ -98,6 +99,7 @@ type Server struct {
 
 // New returns a server. Call Shutdown to release it, even if it never served.
 func New(cfg Config) *Server {
+	cfg.Audit = cmp.Or[auditing.Calls](cfg.Audit, auditing.Off)
 	s := &Server{cfg: cfg, toLocal: newConnQueue(clientconn.MemoryAddr{}), stopped: make(chan struct{})}
 	s.local = s.newGRPC(&s.localCalls, cfg.StreamWorkers, s.plainKeepAlive()...)
 	if !cfg.Native {

@@ -4,7 +4,7 @@
 // the same reason it has an error's text only if that is one of etcd's constants.
 //
 // Lines are queued and written in batches. If the output is slow or fails, they are dropped and counted, and a later
-// line says how many. A nil *Log audits nothing, and its wrappers return their arguments.
+// line says how many.
 package audit
 
 import (
@@ -80,9 +80,6 @@ func New(out io.WriteCloser, level Level) *Log {
 
 // Lost returns the number of lines that could not be written.
 func (l *Log) Lost() uint64 {
-	if l == nil {
-		return 0
-	}
 	return l.writer.Dropped()
 }
 
@@ -101,23 +98,18 @@ func (l *Log) Problem() error {
 
 // Close writes the queued lines, for a bounded time.
 func (l *Log) Close() error {
-	if l == nil {
-		return nil
-	}
 	if err := l.writer.Close(); err != nil {
 		return err // a blocked write still uses the file
 	}
 	return l.out.Close()
 }
 
-// Automatic records a membership change that this member has proposed without a client's request.
+// Automatic implements auditing.Log.
 func (l *Log) Automatic(action string, member uint64) {
-	if l != nil {
-		c := new(Call)
-		c.via, c.method, c.result = "automatic", action, "Proposed"
-		c.note("member", text.Hex(member))
-		l.write(c)
-	}
+	c := new(Call)
+	c.via, c.method, c.result = "automatic", action, "Proposed"
+	c.note("member", text.Hex(member))
+	l.write(c)
 }
 
 func (l *Log) write(c *Call) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/access/auditing"
 	"sluice/server/access/caller"
 	"sluice/tracing"
 )
@@ -27,7 +28,7 @@ const (
 	nameBytesMax = 1 << 10
 )
 
-// Call is the context of an audited call, and collects its line. Its methods do nothing on a nil Call.
+// Call is the context of an audited call, and collects its line.
 type Call struct {
 	caller.Tracker
 	method string
@@ -62,17 +63,9 @@ type key struct {
 
 type detail struct{ name, value string }
 
-type callKey struct{}
-
-// From returns the audited call that ctx belongs to, or nil.
-func From(ctx context.Context) *Call {
-	c, _ := ctx.Value(callKey{}).(*Call)
-	return c
-}
-
 // Value implements context.Context.
 func (c *Call) Value(k any) any {
-	if k == (callKey{}) {
+	if k == (auditing.CallKey{}) {
 		return c
 	}
 	return c.Tracker.Value(k)
@@ -84,31 +77,25 @@ func (l *Log) newCall(ctx context.Context, method string, level Level) *Call {
 	return c
 }
 
-// Note adds a field. The caller must know that value is no secret.
+// Note implements auditing.Call.
 func (c *Call) Note(name, value string) {
-	if c != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.note(name, value)
-	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.note(name, value)
 }
 
-// SetRevision records the revision of a streamed response, or of a write that has no response.
+// SetRevision implements auditing.Call.
 func (c *Call) SetRevision(revision int64) {
-	if c != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.revision = revision
-	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.revision = revision
 }
 
-// SetTrace records the trace that the member has started for the call.
+// SetTrace implements auditing.Call.
 func (c *Call) SetTrace(id [16]byte) {
-	if c != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.trace = id
-	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.trace = id
 }
 
 // follow prefers the trace that the client has named in a traceparent header.

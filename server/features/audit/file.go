@@ -28,8 +28,8 @@ const (
 
 var standardStreams = map[string]uintptr{"stdout": 1, "/dev/stdout": 1, "stderr": 2, "/dev/stderr": 2}
 
-// IsStandardStream reports whether the value of --audit-log means standard output or standard error.
-func IsStandardStream(path string) bool { return standardStreams[path] != 0 }
+// isStandardStream reports whether the value of --audit-log means standard output or standard error.
+func isStandardStream(path string) bool { return standardStreams[path] != 0 }
 
 // file appends to whichever file its path names at the time, and rotates it by size.
 type file struct {
@@ -52,7 +52,7 @@ func openFile(path string, r config.Rotation, log *zap.Logger) (*file, error) {
 		Filename: path, MaxSize: cmp.Or(r.MaxSize, megabytesDefault), MaxAge: r.MaxAge, MaxBackups: r.MaxBackups,
 		LocalTime: r.LocalTime, Compress: r.Compress,
 	}}
-	if IsStandardStream(path) { // a broken pipe would end the process if it had descriptor 1 or 2
+	if isStandardStream(path) { // a broken pipe would end the process if it had descriptor 1 or 2
 		fd, err := unix.FcntlInt(standardStreams[path], unix.F_DUPFD_CLOEXEC, 3)
 		f.out = os.NewFile(uintptr(fd), path)
 		return f, err

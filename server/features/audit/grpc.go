@@ -8,30 +8,24 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
 
+	"sluice/server/access/auditing"
 	"sluice/server/conn/clientconn"
 	"sluice/server/h2"
 )
 
-// Calls audits the calls of one gRPC server. A nil *Calls audits nothing.
+// Calls audits the calls of one gRPC server.
 type Calls struct {
 	log      *Log
 	identify func(context.Context)
 }
 
-// Calls returns the hooks for a gRPC server. identify reports to package caller who makes a call that has ended before
-// anything asked. It must not block.
-func (l *Log) Calls(identify func(context.Context)) *Calls {
-	if l == nil {
-		return nil
-	}
+// Calls implements auditing.Log.
+func (l *Log) Calls(identify func(context.Context)) auditing.Calls {
 	return &Calls{l, identify}
 }
 
 // Registrar returns a registrar that audits every unary method, including those that bypass the interceptor.
 func (a *Calls) Registrar(next grpc.ServiceRegistrar) grpc.ServiceRegistrar {
-	if a == nil {
-		return next
-	}
 	return registrar{a, next}
 }
 
@@ -64,10 +58,7 @@ func (r registrar) RegisterService(desc *grpc.ServiceDesc, service any) {
 }
 
 // Begin starts a call. A stream's interceptor must call it, pass each request to Received, and call End.
-func (a *Calls) Begin(ctx context.Context, method string) (context.Context, *Call) {
-	if a == nil {
-		return ctx, nil
-	}
+func (a *Calls) Begin(ctx context.Context, method string) (context.Context, auditing.Call) {
 	if t, ok := ctx.Value(tagKey{}).(*tag); ok {
 		t.begun.Store(true)
 	}
@@ -76,10 +67,8 @@ func (a *Calls) Begin(ctx context.Context, method string) (context.Context, *Cal
 }
 
 // End writes the line of a call, if its level asks for one. response may be nil.
-func (a *Calls) End(c *Call, response any, err error) {
-	if a == nil {
-		return
-	}
+func (a *Calls) End(call auditing.Call, response any, err error) {
+	c := call.(*Call)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.setError(err)
@@ -106,11 +95,11 @@ func (a *Calls) Refused(ctx context.Context, method string, err error) {
 }
 
 // Request writes a line for one request of the stream in ctx, which itself continues.
-func (a *Calls) Request(ctx context.Context, request Carrier, err error) {
-	if a == nil || err == nil && a.log.level < All {
+func (a *Calls) Request(ctx context.Context, request auditing.Carrier, err error) {
+	if err == nil && a.log.level < All {
 		return
 	}
-	_, c := a.Begin(ctx, From(ctx).method)
+	_, c := a.Begin(ctx, auditing.From(ctx).(*Call).method)
 	c.Received(request)
 	a.End(c, nil, err)
 }

@@ -8,21 +8,14 @@ import (
 
 	"google.golang.org/grpc"
 
+	"sluice/server/access/auditing"
 	"sluice/server/access/caller"
 )
 
-type (
-	socketKey  struct{}
-	gatewayKey struct{}
-)
-
-// WithSocket marks a connection as one to the admin socket. peer describes the process at its other end.
-func WithSocket(ctx context.Context, peer string) context.Context {
-	return context.WithValue(ctx, socketKey{}, peer)
-}
+type gatewayKey struct{}
 
 func httpOrigin(r *http.Request, via string) origin {
-	if peer, ok := r.Context().Value(socketKey{}).(string); ok {
+	if peer, ok := r.Context().Value(auditing.SocketKey{}).(string); ok {
 		return origin{via: "socket", client: peer}
 	}
 	name, _ := caller.CertificateName(caller.WithTLS(r.Context(), r.TLS))
@@ -31,9 +24,6 @@ func httpOrigin(r *http.Request, via string) origin {
 
 // HTTP audits the requests to an administrative handler. A GET that is not denied is logged only at the level All.
 func (l *Log) HTTP(next http.Handler) http.Handler {
-	if l == nil {
-		return next
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := l.newCall(r.Context(), r.Method+" "+r.URL.Path, Admin)
 		recorded := &statusWriter{w, http.StatusOK}
@@ -77,9 +67,6 @@ type gatewayRequest struct {
 // Gateway audits the JSON gateway, which must make its calls through GatewayConn. A request that does not become a
 // call, because it is malformed, too large or denied, is logged at every level.
 func (l *Log) Gateway(next http.Handler) http.Handler {
-	if l == nil {
-		return next
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g := &gatewayRequest{origin: httpOrigin(r, "json")}
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), gatewayKey{}, g)))
@@ -94,9 +81,6 @@ func (l *Log) Gateway(next http.Handler) http.Handler {
 
 // GatewayConn notes which requests become calls on conn.
 func (l *Log) GatewayConn(conn grpc.ClientConnInterface) grpc.ClientConnInterface {
-	if l == nil {
-		return conn
-	}
 	return gatewayConn{conn}
 }
 

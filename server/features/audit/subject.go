@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/internal/text"
+	"sluice/server/access/auditing"
 	"sluice/server/access/redact"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/response"
@@ -16,23 +17,11 @@ import (
 	"sluice/stages/wire"
 )
 
-// Carrier is a message that holds the request of a hot call.
-type Carrier interface {
-	// AuditedRequest returns a pointer to a request of package wire, a watch.CreateRequest or a Renewal, or nil.
-	AuditedRequest() any
-}
-
-// Renewal is the lease of a keep-alive.
-type Renewal int64
-
 // Received records what a request concerns. It keeps no part of message.
 func (c *Call) Received(message any) {
-	if c == nil {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	carrier, hot := message.(Carrier)
+	carrier, hot := message.(auditing.Carrier)
 	if !hot {
 		c.describeAuth(message)
 		c.describeOther(message)
@@ -56,7 +45,7 @@ func (c *Call) Received(message any) {
 		c.note("compact_revision", strconv.FormatInt(r.Revision, 10))
 	case *watch.CreateRequest:
 		c.addKey("watch", "", r.Key, r.End)
-	case *Renewal:
+	case *auditing.Renewal:
 		c.addLease(int64(*r))
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/calls"
+	"sluice/server/access/auditing"
 	"sluice/server/conn/clientconn"
-	"sluice/server/features/audit"
 	"sluice/server/h2"
 	"sluice/tracing"
 )
@@ -64,7 +64,7 @@ func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err er
 	trip.Client, trip.Certificate = origin.Address, origin.Certificate
 	tracer.Finish(trip)
 	if trip.Context.Trace != [16]byte{} {
-		audit.From(ctx).SetTrace(trip.Context.Trace)
+		auditing.From(ctx).SetTrace(trip.Context.Trace)
 	}
 }
 

@@ -196,7 +196,7 @@ var scenarios = []struct {
 		name: "no quorum because of the peer URLs", count: 2, want: `^bad peer-url: m1.*\nbad no-leader`, without: "lost-",
 		change: func(c *fixture) {
 			c.Leader, c.Health.FailuresTolerated = "", -1
-			c.report(0, PeerURL("http and https"))
+			c.report(0, condition.If(true, condition.PeerURL.Bad("{member} does not listen at its peer URL.")))
 		},
 	},
 	{

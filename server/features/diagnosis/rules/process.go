@@ -21,12 +21,6 @@ func LowVolume(description string) []condition.Condition {
 		"Without room it falls behind, and if too few voters have room, the cluster rejects writes.", description))
 }
 
-// PeerURL reports stored peer URLs at which a member does not listen, unless mismatch is empty.
-func PeerURL(mismatch string) []condition.Condition {
-	return condition.If(mismatch != "", condition.PeerURL.Bad("{member} does not listen at its peer URL: %s. "+
-		"Restart no other member until this is corrected.", mismatch))
-}
-
 // Telemetry reports lost spans and log lines.
 func Telemetry(exportFailing, logDropping bool) []condition.Condition {
 	return append(

@@ -11,9 +11,9 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/event"
 	"sluice/internal/text"
-	"sluice/server/cli/top"
 	"sluice/server/features/diagnosis/incidents"
 	"sluice/server/features/diagnosis/rules"
+	"sluice/server/features/diagnosis/top"
 	"sluice/server/report"
 	"sluice/tracing"
 )

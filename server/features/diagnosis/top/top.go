@@ -1,4 +1,5 @@
-// Package top adds up the members' loads by user, host and prefix, for sluice top and the page.
+// Package top adds up the members' loads by user, host and prefix, for the page and for the command sluice top, which it
+// also has.
 package top
 
 import (

@@ -1,4 +1,3 @@
-// Package top is the command sluice top.
 package top
 
 import (
@@ -18,7 +17,6 @@ import (
 	"sluice/server/admin"
 	"sluice/server/admin/adminclient"
 	"sluice/server/cli/terminal"
-	"sluice/server/features/diagnosis/top"
 )
 
 // Verb and Summary name and describe the command.
@@ -100,7 +98,7 @@ func (o *options) show(ctx context.Context, out, prompt io.Writer) error {
 		return err
 	case o.Output == adminclient.JSON || !terminal.Is(out):
 		return adminclient.Print(out, o.Output, trim(first, o.limit),
-			func(*top.Cluster) string { return o.text(first, terminal.Unlimited) })
+			func(*Cluster) string { return o.text(first, terminal.Unlimited) })
 	}
 	return terminal.Watch(ctx, out, terminal.IsScreen(out), func(ctx context.Context) terminal.Frame {
 		c, err := first, error(nil)
@@ -121,10 +119,10 @@ func (o *options) show(ctx context.Context, out, prompt io.Writer) error {
 }
 
 // fetch returns the chosen tables, sorted.
-func (o *options) fetch(ctx context.Context, client *adminclient.Client) (*top.Cluster, error) {
+func (o *options) fetch(ctx context.Context, client *adminclient.Client) (*Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	c, err := adminclient.Get(ctx, client, admin.TopPath, func(c *top.Cluster) bool { return c.Seconds > 0 })
+	c, err := adminclient.Get(ctx, client, admin.TopPath, func(c *Cluster) bool { return c.Seconds > 0 })
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +142,7 @@ func (o *options) fetch(ctx context.Context, client *adminclient.Client) (*top.C
 }
 
 // trim returns a copy of c with at most rowsMax rows in each table.
-func trim(c *top.Cluster, rowsMax int) *top.Cluster {
+func trim(c *Cluster, rowsMax int) *Cluster {
 	out := *c
 	out.Users, out.Hosts, out.Prefixes = c.Users.Trim(rowsMax), c.Hosts.Trim(rowsMax), c.Prefixes.Trim(rowsMax)
 	return &out

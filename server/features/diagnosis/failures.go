@@ -1,4 +1,4 @@
-package daemon
+package diagnosis
 
 import (
 	"cmp"
@@ -18,8 +18,10 @@ import (
 
 // A member that fails tells its peers why, because its own disk may be unable to keep the reason.
 
-// tellTimeout bounds the delay of a failed start.
-const tellTimeout = 500 * time.Millisecond
+const (
+	tellTimeout      = 500 * time.Millisecond // bounds the delay of a failed start
+	responseBytesMax = 1 << 20
+)
 
 // failureEvent shows the error only to readers who may see keys.
 func failureEvent(sentence string, err error) event.Event {
@@ -30,33 +32,33 @@ func failureEvent(sentence string, err error) event.Event {
 }
 
 // callAfterFailure reaches a peer after the member has failed and taken its transport down.
-func (d *Daemon) callAfterFailure(ctx context.Context, id uint64, request []byte) ([]byte, error) {
-	peer, _ := d.member.Tables().Members.Get(id)
-	return d.callAs(ctx, d.member.ClusterID(), d.member.MemberID(), cmp.Or(peer.PeerURLs...), request)
+func (d *diagnosis) callAfterFailure(ctx context.Context, id uint64, request []byte) ([]byte, error) {
+	peer, _ := d.Member.Tables().Members.Get(id)
+	return d.callAs(ctx, d.Member.ClusterID(), d.Member.MemberID(), cmp.Or(peer.PeerURLs...), request)
 }
 
-func (d *Daemon) callAs(ctx context.Context, cluster, self uint64, url string, request []byte) ([]byte, error) {
-	response, err := d.newRepairTransport().Request(ctx, cluster, self, url, pipelineCall, request)
+func (d *diagnosis) callAs(ctx context.Context, cluster, self uint64, url string, request []byte) ([]byte, error) {
+	response, err := d.Requests.Request(ctx, cluster, self, url, pipelineCall, request)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = response.Close() }()
-	return io.ReadAll(io.LimitReader(response, peerCallBytesMax))
+	return io.ReadAll(io.LimitReader(response, responseBytesMax))
 }
 
 // tellOfFailedStart reports to the members of --initial-cluster that list a member with this name and peer URLs.
-func (d *Daemon) tellOfFailedStart(ctx context.Context, failure error) {
+func (d *diagnosis) tellOfFailedStart(ctx context.Context, failure error) {
 	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
 	defer cancel()
-	name, own := d.cfg.Name, d.cfg.AdvertisePeerURLs.Strings()
+	name, own := d.Config.Name, d.Config.AdvertisePeerURLs.Strings()
 	e := failureEvent(name+" cannot start.", failure).Keyed("failed start %s %d", name, time.Now().Unix()/60)
 	request, _ := json.Marshal(statuspage.Question{Stop: &e}) // times and texts
-	peers, _ := d.cfg.InitialPeers()                          // none if the list is invalid
+	peers, _ := d.Config.InitialPeers()                       // none if the list is invalid
 	delete(peers, name)
 	var telling sync.WaitGroup
 	for _, urls := range peers {
 		telling.Go(func() {
-			cluster, members, _ := d.peerClient.Cluster(ctx, urls.Strings())
+			cluster, members, _ := d.Neighbours.Cluster(ctx, urls.Strings())
 			for _, m := range members {
 				if m.Name == name && slices.Equal(m.PeerURLs, own) {
 					_, _ = d.callAs(ctx, cluster, m.ID, urls[0].String(), request) // the log has the reason in any case

@@ -1,4 +1,4 @@
-package daemon
+package diagnosis
 
 import (
 	"time"
@@ -10,14 +10,14 @@ import (
 )
 
 // features returns the state of this member's configuration and optional features, including the quotas' prefixes.
-func (d *Daemon) features() *report.Features {
+func (d *diagnosis) features() *report.Features {
 	f := &report.Features{
-		Shared: d.sharedSettings(), PeerURLMismatch: d.peerURLMismatch(), Credentials: d.credentialStates(),
-		Refusing: serving.FactsOf(d.member).Impairment(),
+		Shared: d.SharedSettings(), PeerURLMismatch: d.PeerURLMismatch(), Credentials: d.credentialStates(),
+		Refusing: serving.FactsOf(d.Member).Impairment(),
 	}
 	f.ExportFailing, f.LogDropping = d.telemetryLosses()
-	f.Traces, _ = d.traceLoss.Report()
-	quotas, exceeded := d.member.Quotas(), map[string]float64{}
+	f.Traces, _ = d.TraceLoss.Report()
+	quotas, exceeded := d.Member.Quotas(), map[string]float64{}
 	for _, q := range quotas {
 		exceeded[q.Prefix] = float64(q.Exceeded)
 	}
@@ -32,16 +32,16 @@ func (d *Daemon) features() *report.Features {
 }
 
 // telemetryLosses reports whether spans or log lines were lost recently.
-func (d *Daemon) telemetryLosses() (exportFailing, logDropping bool) {
+func (d *diagnosis) telemetryLosses() (exportFailing, logDropping bool) {
 	rose := d.lossRises.Observe(time.Now(), map[string]float64{
-		"exported": metrics.Value(d.metrics.Trace.SpansExported), "unexported": metrics.Value(d.metrics.Trace.ExportFailures),
-		"unlogged": float64(d.logDropped()),
+		"exported": metrics.Value(d.Metrics.Trace.SpansExported), "unexported": metrics.Value(d.Metrics.Trace.ExportFailures),
+		"unlogged": float64(d.LogDropped()),
 	})
 	return rose["unexported"].After(rose["exported"]), !rose["unlogged"].IsZero()
 }
 
-func (d *Daemon) credentialStates() (list []report.Credential) {
-	for _, s := range d.credentials.States() {
+func (d *diagnosis) credentialStates() (list []report.Credential) {
+	for _, s := range d.Credentials() {
 		c := report.Credential{File: s.File, Subject: s.Subject, Failing: s.Failing, Partial: s.Partial, Until: s.Until}
 		if !s.Until.IsZero() {
 			c.Left, c.Lifetime = time.Until(s.Until).Round(time.Second).Seconds(), s.Until.Sub(s.From).Seconds()
@@ -51,8 +51,8 @@ func (d *Daemon) credentialStates() (list []report.Credential) {
 	return list
 }
 
-func (d *Daemon) ignoredSettings() (list []rules.IgnoredSetting) {
-	for _, s := range d.cfg.Ignored {
+func (d *diagnosis) ignoredSettings() (list []rules.IgnoredSetting) {
+	for _, s := range d.Config.Ignored {
 		list = append(list, rules.IgnoredSetting{Source: s.Source, Effect: s.Effect})
 	}
 	return list

@@ -1,4 +1,4 @@
-package daemon
+package diagnosis
 
 import (
 	"errors"
@@ -19,9 +19,9 @@ import (
 	"sluice/server/features/diagnosis/rules"
 )
 
-func (d *Daemon) recordStart() {
+func (d *diagnosis) recordStart() {
 	now := time.Now()
-	starts, err := crashes.Start(d.cfg.DataDir, now)
+	starts, err := crashes.Start(d.Config.DataDir, now)
 	after := ""
 	if len(starts) > 0 && starts[len(starts)-1].Equal(now) {
 		after = ", after a crash"
@@ -29,20 +29,22 @@ func (d *Daemon) recordStart() {
 	start := event.New(event.Start, "{member} started Sluice %s%s.", config.Own, after)
 	if _, missing := os.Stat(d.incidentsDir()); missing != nil && after == "" {
 		start.Text = strings.TrimSuffix(start.Text, ".") + " with a new data directory."
-		if d.initialized {
+		if d.Initialized {
+			view := d.Member.View()
+			defer view.Release()
 			start = event.New(event.Start, "{member} started Sluice %s at revision %d, on data that was restored from a "+
-				"snapshot, or that etcd or an older Sluice has left.", config.Own, memberAdapter{d.member}.Revision())
+				"snapshot, or that etcd or an older Sluice has left.", config.Own, view.KV.Revision())
 			start.Planned = event.Member // etcd has announced no stop
 		}
 	}
-	d.events.Add(start)
-	if e, changed := d.incidents.NoteSettings(givenSettings(d.cfg)); changed {
-		d.events.Add(e)
+	d.Events.Add(start)
+	if e, changed := d.incidents.NoteSettings(givenSettings(d.Config)); changed {
+		d.Events.Add(e)
 	}
 	if err != nil {
-		d.log.Warn("cannot record the start, so a crash loop may go unreported", zap.Error(err))
+		d.Log.Warn("cannot record the start, so a crash loop may go unreported", zap.Error(err))
 	}
-	d.conditions.Probe("crashes", func() []condition.Condition { return rules.Crashes(starts, time.Now()) })
+	d.Conditions.Probe("crashes", func() []condition.Condition { return rules.Crashes(starts, time.Now()) })
 }
 
 // givenSettings returns the settings that are not at their defaults, apart from secrets and those for the first start.
@@ -58,12 +60,12 @@ func givenSettings(c *config.Config) map[string]string {
 }
 
 // recordStop takes the error with which the member has ended. A failure counts as a crash.
-func (d *Daemon) recordStop(failure error) {
+func (d *diagnosis) recordStop(failure error) {
 	if !isOrderly(failure) {
 		return
 	}
-	if err := crashes.Stop(d.cfg.DataDir); err != nil {
-		d.log.Warn("cannot record the orderly stop, so it will count as a crash", zap.Error(err))
+	if err := crashes.Stop(d.Config.DataDir); err != nil {
+		d.Log.Warn("cannot record the orderly stop, so it will count as a crash", zap.Error(err))
 	}
 }
 

@@ -1,4 +1,4 @@
-package daemon
+package diagnosis
 
 import (
 	"net/http"
@@ -15,9 +15,9 @@ import (
 const noLoginHeader = "Sluice-No-Login"
 
 // pipelinePage serves the pipeline page.
-func (d *Daemon) pipelinePage() http.Handler {
+func (d *diagnosis) pipelinePage() http.Handler {
 	page := d.pipeline.Handler()
-	data := d.audit.HTTP(page)
+	data := d.Audit.HTTP(page)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reason := d.noLoginReason(r); reason != "" && w.Header().Get(noLoginHeader) == "" {
 			w.Header().Set(noLoginHeader, reason)
@@ -31,8 +31,8 @@ func (d *Daemon) pipelinePage() http.Handler {
 }
 
 // noLoginReason says why the page's login would fail on a client URL whatever the password, or returns "".
-func (d *Daemon) noLoginReason(r *http.Request) string {
-	c := d.cfg
+func (d *diagnosis) noLoginReason(r *http.Request) string {
+	c := d.Config
 	name, _ := caller.CertificateName(r.Context())
 	switch {
 	case c.ClientTLS.ClientCertAuth && name != "":
@@ -47,17 +47,17 @@ func (d *Daemon) noLoginReason(r *http.Request) string {
 
 // bypassesCertificates reports whether the page would show a caller without a certificate what only clients may see,
 // although the operator has not asked for that. With authentication, the page needs a role on every URL.
-func (d *Daemon) bypassesCertificates(r *http.Request) bool {
-	c := d.cfg
+func (d *diagnosis) bypassesCertificates(r *http.Request) bool {
+	c := d.Config
 	required := (c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != "") &&
 		slices.ContainsFunc(slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs), config.Secure)
 	return required && r.TLS == nil && c.Origin("metrics-page") == settings.FromDefault &&
-		!d.member.Tables().Auth.Enabled()
+		!d.authEnabled()
 }
 
-// metricsPages serves the metrics URLs, with the pipeline page unless --metrics-page is off.
-func (d *Daemon) metricsPages() http.Handler {
-	pages, withPage := d.roles().HTTP(d.web.Metrics()), d.cfg.Bool("metrics-page")
+// metricsPages guards the pipeline page among the pages of the metrics URLs.
+func (d *diagnosis) metricsPages(pages http.Handler) http.Handler {
+	withPage := d.Config.Bool("metrics-page")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path != "/" && !strings.HasPrefix(r.URL.Path, statuspage.PagePath):

@@ -1,4 +1,4 @@
-package daemon
+package diagnosis
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/access/redact"
 	"sluice/server/admin"
+	"sluice/server/admin/adminsocket"
 	"sluice/server/config"
 	"sluice/server/features/diagnosis/statuspage"
 	"sluice/server/report"
@@ -28,50 +29,50 @@ import (
 const pipelineCall = "pipeline"
 
 // newPipeline creates the pipeline page and serves this member's statistics to peers.
-func (d *Daemon) newPipeline() *statuspage.Pipeline {
+func (d *diagnosis) newPipeline() *statuspage.Pipeline {
 	p := statuspage.New(statuspage.Config{
-		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
+		Metrics: d.Metrics, Version: config.Own, Cluster: d.Member.ClusterID(), Self: d.Member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState, Database: d.database,
 		Health: d.pipelineHealth, Build: config.BuildID(),
-		Settings: d.settings, Instance: admin.Instance(), TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.process,
-		Conditions: &d.conditions, Tracer: d.tracer, Restarted: d.initialized,
-		Ceilings: d.memory.Ceilings,
-		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
+		Settings: d.Settings, Instance: admin.Instance(), TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.Process,
+		Conditions: d.Conditions, Tracer: d.Tracer, Restarted: d.Initialized,
+		Ceilings: d.Ceilings,
+		Standing: func() (leader, term uint64) { return d.Member.Leader(), d.Member.Term() },
 		Ask: func(ctx context.Context, id uint64, request []byte) ([]byte, error) {
-			if d.member.Err() != nil {
+			if d.Member.Err() != nil {
 				return d.callAfterFailure(ctx, id, request)
 			}
-			response, err := d.transport.Call(ctx, id, pipelineCall, request)
+			response, err := d.Transport.Call(ctx, id, pipelineCall, request)
 			if errors.Is(err, peer.ErrNotSluice) {
 				return nil, statuspage.ErrForeign
 			} else if err == nil {
-				d.member.RefreshHealth(ctx, id)
+				d.Member.RefreshHealth(ctx, id)
 			}
 			return response, err
 		},
-		Allowed: d.checkCaller, Clients: d.loads, LimitingRule: d.limitingRule, Events: d.events,
+		Allowed: d.CheckCaller, Clients: d.Clients, LimitingRule: d.limitingRule, Events: d.Events,
 		Queries: map[string]http.Handler{statuspage.TopPath: d.top, statuspage.IncidentsPath: d.incidents},
 	})
-	d.transport.Handle(pipelineCall, http.HandlerFunc(p.ServePeer))
+	d.Transport.Handle(pipelineCall, http.HandlerFunc(p.ServePeer))
 	return p
 }
 
 // adminCluster returns all members with their current meters.
-func (d *Daemon) adminCluster(ctx context.Context) admin.Cluster {
+func (d *diagnosis) adminCluster(ctx context.Context) admin.Cluster {
 	c := admin.Cluster{
-		Report: d.pipeline.Report(ctx), ClientURLs: map[string][]string{}, Auth: memberAdapter{d.member}.AuthEnabled(),
+		Report: d.pipeline.Report(ctx), ClientURLs: map[string][]string{}, Auth: d.authEnabled(),
 	}
-	for _, m := range d.member.Tables().Members.List() {
+	for _, m := range d.Member.Tables().Members.List() {
 		c.ClientURLs[text.Hex(m.ID)] = m.ClientURLs
 	}
 	return c
 }
 
 // knownMembers lists the cluster members, sorted by name.
-func (d *Daemon) knownMembers() []statuspage.Known {
+func (d *diagnosis) knownMembers() []statuspage.Known {
 	var known []statuspage.Known
-	links := d.transport.Status()
-	for _, m := range d.member.Tables().Members.List() {
+	links := d.Transport.Status()
+	for _, m := range d.Member.Tables().Members.List() {
 		k := statuspage.Known{ID: m.ID, Name: m.Name, Learner: m.IsLearner, PeerURL: redact.Text(strings.Join(m.PeerURLs, ","))}
 		if len(m.ClientURLs) > 0 {
 			k.ClientURL = redact.Text(m.ClientURLs[0])
@@ -92,21 +93,23 @@ func (d *Daemon) knownMembers() []statuspage.Known {
 }
 
 // pipelineState returns the figures that do not come from the counters.
-func (d *Daemon) pipelineState() *report.Figures {
+func (d *diagnosis) pipelineState() *report.Figures {
 	const slowMax, clientsMax = 20, 10
-	m := memberAdapter{d.member}
 	f := &report.Figures{
-		Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms(), AlarmMembers: m.alarmMembers(),
-		Memory: new(d.memoryUsage()), Slow: d.tracer.Slow(), Stalled: errorText(d.member.Stalled()), Features: d.features(),
+		Raft: raftStats(d.Member.RaftStatus()), AlarmMembers: d.Alarms(),
+		Memory: new(d.Memory()), Slow: d.Tracer.Slow(), Stalled: errorText(d.Member.Stalled()), Features: d.features(),
+	}
+	for _, a := range f.AlarmMembers {
+		f.Alarms = append(f.Alarms, a.Type)
 	}
 	f.Slow = f.Slow[:min(len(f.Slow), slowMax)]
-	f.Raft.Commit, f.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()
-	view := d.member.View()
+	f.Raft.Commit, f.Raft.Applied = d.Member.CommitIndex(), d.Member.AppliedIndex()
+	view := d.Member.View()
 	f.Store.Revision, f.Store.Keys = view.KV.Revision(), view.KV.Keys()
 	view.Release()
-	size, inUse, quota := d.member.DBSize()
+	size, inUse, quota := d.Member.DBSize()
 	f.Store.Size, f.Store.InUse, f.Store.Quota = size, inUse, max(quota, 0)
-	for _, c := range d.loads.Clients(clientsMax) {
+	for _, c := range d.Clients.Clients(clientsMax) {
 		f.Clients = append(f.Clients, report.Client{
 			Host: c.Host, User: c.User, Requests: uint64(c.Requests), Received: uint64(c.Received), Sent: uint64(c.Sent),
 		})
@@ -114,26 +117,26 @@ func (d *Daemon) pipelineState() *report.Figures {
 	return f
 }
 
-func (d *Daemon) database() counters.Reading {
-	size, _, quota := d.member.DBSize()
-	view := d.member.View()
+func (d *diagnosis) database() counters.Reading {
+	size, _, quota := d.Member.DBSize()
+	view := d.Member.View()
 	defer view.Release()
 	return counters.Reading{
 		Size: size, Quota: max(quota, 0), CompactRevision: view.KV.CompactRevision(),
-		LowVolume:      errorText(d.member.LowSpace()),
-		AutoCompaction: d.cfg.AutoCompactionRetention > 0 || d.cfg.AutoCompactionMode == config.ModeQuota,
+		LowVolume:      errorText(d.Member.LowSpace()),
+		AutoCompaction: d.Config.AutoCompactionRetention > 0 || d.Config.AutoCompactionMode == config.ModeQuota,
 	}
 }
 
-func (d *Daemon) limitingRule(client loads.Standout) string {
-	value, _ := d.settings.Get(settings.Rules)
+func (d *diagnosis) limitingRule(client loads.Standout) string {
+	value, _ := d.Settings.Get(settings.Rules)
 	list, _ := shares.Parse(value) // the value in force is valid
 	return shares.Limiting(list, calls.Named(client.User, "").User, client.Prefix)
 }
 
 // pipelineHealth returns the health of the cluster and its members.
-func (d *Daemon) pipelineHealth() (report.Health, map[uint64]report.MemberHealth) {
-	h, members := d.member.Health(), map[uint64]report.MemberHealth{}
+func (d *diagnosis) pipelineHealth() (report.Health, map[uint64]report.MemberHealth) {
+	h, members := d.Member.Health(), map[uint64]report.MemberHealth{}
 	for id, m := range h.Members {
 		out := report.MemberHealth{
 			Role: m.Role, State: string(m.State), Mismatch: m.Mismatch, Defragmenting: m.Defragmenting,
@@ -180,4 +183,32 @@ func raftStats(st raft.Status) report.Raft {
 	}
 	slices.SortFunc(out.Progress, func(a, b report.Progress) int { return strings.Compare(a.ID, b.ID) })
 	return out
+}
+
+// plainEndpoint returns the member's client address, or "" if it needs TLS files, whose location is unknown here.
+func (d *diagnosis) plainEndpoint() string {
+	if urls := d.Config.AdvertiseClientURLs; len(urls) > 0 && urls[0].Scheme == "http" {
+		return urls[0].Host
+	}
+	return ""
+}
+
+// tuneFlags returns the flags with which sluice tune reaches this cluster from this member's machine.
+func (d *diagnosis) tuneFlags() []string {
+	switch endpoint := d.plainEndpoint(); {
+	case endpoint == "":
+		return []string{"--cluster", "--data-dir", d.Process().DataDir}
+	case d.authEnabled():
+		return []string{"--cluster", "--endpoint", endpoint, "--user", "root"}
+	default:
+		return []string{"--cluster", "--endpoint", endpoint}
+	}
+}
+
+// tuneReaches reports whether sluice tune with tuneFlags can change a member.
+func (d *diagnosis) tuneReaches(member *report.Tuning) bool {
+	if d.plainEndpoint() != "" && d.authEnabled() {
+		return true
+	}
+	return adminsocket.IsOwn(member.Socket)
 }

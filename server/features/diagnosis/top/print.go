@@ -12,7 +12,6 @@ import (
 	"sluice/internal/loads"
 	"sluice/internal/text"
 	"sluice/server/cli/terminal"
-	"sluice/server/features/diagnosis/top"
 )
 
 type column struct {
@@ -59,7 +58,7 @@ func size(bytes float64) string {
 }
 
 // text formats as many rows as the screen holds. The rest are added to (others).
-func (o *options) text(c *top.Cluster, screen terminal.Size) string {
+func (o *options) text(c *Cluster, screen terminal.Size) string {
 	for rows := o.limit; ; rows-- {
 		out := o.clusterText(trim(c, rows), screen)
 		if rows <= 1 || screen.Holds(out) {
@@ -102,7 +101,7 @@ func (o *options) narrowTables(r loads.Report, screen terminal.Size) string {
 	return strings.Join(lines, "\n")
 }
 
-func (o *options) clusterText(c *top.Cluster, screen terminal.Size) string {
+func (o *options) clusterText(c *Cluster, screen terminal.Size) string {
 	out := fmt.Sprintf("Load of all members in the %.0f s before %s\n\n", c.Seconds, c.At.Local().Format(time.TimeOnly))
 	none := "No client has made a request.\n"
 	if o.by == "user" {
