@@ -1,8 +1,8 @@
 package runtime
 
 import (
-	"sluice/runtime/quota"
 	"sluice/runtime/workers/system"
+	"sluice/server/features/quotas/quota"
 	"sluice/stages/apply/auth"
 )
 

@@ -7,7 +7,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/periodic"
-	"sluice/runtime/quota/usage"
 	"sluice/runtime/start/compare"
 	"sluice/runtime/workers"
 	"sluice/runtime/workers/announce"
@@ -16,6 +15,7 @@ import (
 	"sluice/runtime/workers/monitor"
 	"sluice/runtime/workers/snapshots"
 	"sluice/runtime/workers/system"
+	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"

@@ -7,8 +7,8 @@ import (
 
 	"sluice/internal/mailboxes"
 	"sluice/mailbox"
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/stages/apply/backend"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"

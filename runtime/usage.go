@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/quota/usage"
+	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 )
 

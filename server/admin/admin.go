@@ -15,11 +15,11 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/httpmethod"
-	"sluice/runtime/quota/usage"
 	"sluice/runtime/settings"
 	"sluice/server/access/browser"
 	"sluice/server/access/caller"
 	"sluice/server/access/privilege/hide"
+	"sluice/server/features/quotas/usage"
 	"sluice/server/report"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"sluice/runtime/quota/usage"
+	"sluice/server/features/quotas/usage"
 )
 
 // UsagePath is where the usage by prefix is, with the parameters prefix, depth and limit. It is read-only, under the

@@ -12,9 +12,9 @@ import (
 	"sluice/server/cli/restore"
 	"sluice/server/cli/tune"
 	"sluice/server/cli/undo"
-	"sluice/server/cli/usage"
 	"sluice/server/daemon"
 	"sluice/server/features"
+	"sluice/server/features/quotas/command"
 	"sluice/server/proxy"
 )
 

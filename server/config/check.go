@@ -17,8 +17,8 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"sluice/runtime/address"
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/runtime/workers/compactor"
 )
 

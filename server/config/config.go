@@ -138,7 +138,7 @@ type Config struct {
 	SnapshotKeep         time.Duration // 0: a broken transfer is not gone on with
 	Trace                Trace
 	HealthNeedsLeader    bool
-	AdmissionShares      string   // as package runtime/quota/shares reads them
+	AdmissionShares      string   // as package runtime/shares reads them
 	Tune                 []string // name=value: of settings that can be changed while the member runs
 	AdminSocket          string   // path of the admin socket; empty selects a private runtime directory
 	ConfigFile           string

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 )
 
 // Two settings are lists of independent entries. A mistake in one entry must not turn off the others.

@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/server/config/flagdoc"
 	"sluice/server/memory"
 )

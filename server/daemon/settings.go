@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime"
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/server/config"
 	"sluice/server/conn/tlsconfig"
 	"sluice/server/daemon/joining"

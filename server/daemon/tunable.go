@@ -5,12 +5,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"sluice/runtime/quota/shares"
-	"sluice/runtime/quota/usage"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/daemon/savedsettings"
+	"sluice/server/features/quotas/usage"
 	"sluice/server/report"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"sluice/internal/meter"
 	"sluice/mailbox"
-	"sluice/runtime/quota/usage"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
+	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 )
 

@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/quota/usage"
 	"sluice/runtime/workers/worker"
+	"sluice/server/features/quotas/usage"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )

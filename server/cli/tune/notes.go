@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"sluice/internal/text"
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/stages/propose"
 )
 

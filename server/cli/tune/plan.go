@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/server/admin/adminclient"
 )
 

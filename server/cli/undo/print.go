@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/runtime/backup/archive/format"
-	"sluice/runtime/quota/usage"
 	"sluice/server/cli/undo/kubernetes"
+	"sluice/server/features/quotas/usage"
 )
 
 // shownBytesMax is how much of a value a table shows.

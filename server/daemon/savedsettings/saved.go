@@ -19,8 +19,8 @@ import (
 
 	"sluice/internal/datadir"
 	"sluice/internal/keyfile"
-	"sluice/runtime/quota/shares"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/stages/persist/wal"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"sluice/internal/help"
-	"sluice/runtime/quota/usage"
 	"sluice/server/admin"
 	"sluice/server/admin/adminclient"
+	"sluice/server/features/quotas/usage"
 )
 
 // Verb is the name of the command.

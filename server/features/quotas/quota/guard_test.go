@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"sluice/runtime/quota/shares"
+	"sluice/runtime/shares"
 	"sluice/runtime/workers/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"

@@ -28,9 +28,9 @@ import (
 
 	"sluice/internal/gates"
 	"sluice/mailbox"
-	"sluice/runtime/quota/usage"
 	"sluice/runtime/settings"
 	"sluice/runtime/workers/worker"
+	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice/runtime/quota/usage"
+	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice/internal/text"
-	"sluice/runtime/quota/usage"
+	"sluice/server/features/quotas/usage"
 )
 
 // table formats a report for a terminal. Its prefixes are already printable.

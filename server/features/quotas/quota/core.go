@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"sluice/runtime/quota/usage"
+	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
