@@ -133,9 +133,9 @@ type AlarmProposer interface {
 
 // RaiseNoSpace activates m's NOSPACE alarm, unless it is active, and waits until it is applied.
 func RaiseNoSpace(ctx context.Context, m AlarmProposer, log *zap.Logger) error {
-	alarms := system.Alarms{Member: m, Log: log}
+	alarms := system.Alarms{Member: m, Log: log, Largest: zap.Skip}
 	if member, ok := m.(*Member); ok {
-		alarms.Usage = member.usage
+		alarms.Largest = member.largestPrefixes
 	}
 	return alarms.RaiseNoSpace(ctx)
 }

@@ -15,7 +15,6 @@ import (
 	"sluice/runtime/workers/monitor"
 	"sluice/runtime/workers/snapshots"
 	"sluice/runtime/workers/system"
-	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
@@ -50,11 +49,7 @@ func newWorkers(m *Member) *workers.Set {
 
 // buildSafeguards builds the guards and the recovery workers, which send their own entries to out.
 func (m *Member) buildSafeguards(out system.Proposer) {
-	m.usage = usage.NewMonitor(usage.Store{
-		Read: viewReader(m.apply), Revision: m.apply.Revision, LeaderChanged: m.replicate.Changed,
-		CatchUp: func(ctx context.Context) bool { return m.Leader() != 0 && m.Barrier(ctx, nil) == nil },
-	})
-	m.alarms = system.Alarms{Member: m, Log: m.log, Usage: m.usage}
+	m.alarms = system.Alarms{Member: m, Log: m.log, Largest: m.largestPrefixes}
 	m.buildAdmission()
 	m.workers.Build(workers.Stages{
 		Member: m, Store: m.apply, Raft: m.replicate, Alarms: m.alarms, Ready: m.ready,

@@ -15,6 +15,8 @@ import (
 	"sluice/runtime/start/join"
 	"sluice/runtime/workers"
 	"sluice/runtime/workers/leadership"
+	"sluice/runtime/workers/system"
+	"sluice/runtime/workers/worker"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -41,6 +43,8 @@ type Config struct {
 	Auto *join.Options
 	// Audit is told of each membership change that the member makes by itself. It must not block, and may be nil.
 	Audit func(action string, member uint64)
+	// Prefixes, if set, builds a step of admission in front of next. It is called for each attempt to open the member.
+	Prefixes func(m *Member, env worker.Env, next system.Proposer) Prefixes
 	// Events gets the destructive acts that this member proposes. It may be nil.
 	Events *event.Log
 
@@ -82,6 +86,9 @@ type Config struct {
 	// raised when too few voters have more than that. 0 selects a reserve that suits the volume.
 	GuardVolumes       bool
 	VolumeReserveBytes int64
+
+	// CompactMode is that of package compactor, which runs if Options.CompactRetention is set.
+	CompactMode string
 
 	CompactionRecordsMax int
 	CompactionPause      time.Duration

@@ -138,6 +138,9 @@ func (m *Member) OpenWatch(cfg watch.StreamConfig) *watch.Stream { return m.watc
 // Leases lists the lease ids, on the leader by ascending remaining time.
 func (m *Member) Leases(ctx context.Context) ([]int64, error) { return m.expire.Leases(ctx) }
 
+// Revision returns that of the store. It never blocks.
+func (m *Member) Revision() int64 { return m.apply.Revision() }
+
 // DBSize is the database's size as of its last commit, and the quota: <= 0 means none.
 func (m *Member) DBSize() (total, inUse, quota int64) {
 	total, inUse = m.apply.Size()

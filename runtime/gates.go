@@ -51,7 +51,6 @@ func (m *Member) meterGates(local *tracing.Home) {
 			gate.Observe(observer(name))
 		}
 	}
-	register(gates.PrefixQuota, m.quota.Gate.Stats)
 	register(gates.VolumeReserve, m.space.Gate.Stats)
 	register(pacer.Gate, m.pacing.gate.Stats)
 	for _, box := range m.mailboxes() {

@@ -31,8 +31,6 @@ import (
 	"sluice/runtime/workers/space"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
-	"sluice/server/features/quotas/quota"
-	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -104,9 +102,8 @@ type Member struct {
 	volumes    *space.Volumes
 	space      *space.Guard
 	logSpace   space.Log
-	quota      *quota.Guard
-	timed      *system.Timed // in front of quota
-	usage      *usage.Monitor
+	prefixes   Prefixes
+	timed      *system.Timed // in front of prefixes
 
 	restoreGuard *restore.Guard
 

@@ -52,7 +52,6 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Metrics.SetFlow(m.mailboxes, m.meters.all())
 	m.cfg.Metrics.AddTurns("client", m.propose.Turns)
 	m.cfg.Settings.Add(m.settings()...)
-	m.cfg.Metrics.Registry().MustRegister(m.quota.Collector())
 	local := m.home()
 	m.meterGates(&local)
 	m.setLive()

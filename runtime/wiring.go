@@ -6,7 +6,6 @@ import (
 	"sluice/internal/condition"
 	"sluice/mailbox"
 	"sluice/runtime/start/join"
-	"sluice/runtime/workers/worker"
 	"sluice/stages/watch"
 )
 
@@ -61,8 +60,8 @@ func latest(to, what string) Edge { return Edge{To: to, What: what, Full: mailbo
 // It lists the loops that the member supervises, not every goroutine of the process:
 //
 //   - A loop may start goroutines of its own, such as propose's forwarder or those of a peer connection.
-//   - server/daemon starts the listeners, the compactor for --auto-compaction-retention, the tracer, the
-//     diagnosis and a few monitors.
+//   - server/daemon starts what does not touch the stages: the listeners, the tracer, the count of file descriptors and
+//     the Hooks.Run of each optional feature.
 
 // stageLoops returns the stages, whose rows are in stages.go, and the loops that serve them. They are in start order,
 // from the end of the pipeline to its beginning.
@@ -162,6 +161,9 @@ func workerLoops() []loop {
 				blocking("propose", "compactions"),
 			},
 		},
+		{name: "compactor", finding: condition.Quota, run: func(m *Member) runFunc { return m.runCompactor }, sends: []Edge{
+			blocking("propose", "compactions"),
+		}},
 		{
 			name: "backups", finding: condition.Backup,
 			run: func(m *Member) runFunc { return m.workers.Backups() },
@@ -242,14 +244,7 @@ func workerLoops() []loop {
 				blocking("scrubber", "digests"),
 			},
 		},
-		{name: "usage-sampler", finding: stops, run: func(m *Member) runFunc {
-			return func(ctx context.Context) error {
-				ctx, cancel := worker.UntilStop(ctx, m.env)
-				defer cancel()
-				m.usage.Run(ctx)
-				return nil
-			}
-		}, sends: []Edge{
+		{name: "usage-sampler", finding: stops, run: func(m *Member) runFunc { return m.runPrefixes }, sends: []Edge{
 			blocking("propose", "read barriers"),
 		}},
 		{name: "leaver", finding: stops, run: func(m *Member) runFunc {

@@ -19,7 +19,6 @@ import (
 	"sluice/server/access/browser"
 	"sluice/server/access/caller"
 	"sluice/server/access/privilege/hide"
-	"sluice/server/features/quotas/usage"
 	"sluice/server/report"
 )
 
@@ -45,6 +44,10 @@ const InstanceHeader = "Sluice-Instance"
 // bodyMax bounds a request's body.
 const bodyMax = 64 << 10
 
+// UsagePath is where the usage by prefix is, with the parameters prefix, depth and limit. It is read-only, under the
+// same rules as Path. The response contains key names, so it is served on no metrics or peer URL.
+const UsagePath = "/admin/usage"
+
 // Config of the handlers.
 type Config struct {
 	Registry *settings.Registry
@@ -62,10 +65,8 @@ type Config struct {
 	Save     func(names []string) error        // makes the current values of these settings last across restarts
 	Forget   func(names []string) error        // removes the saved values of these settings
 	Describe func(values []settings.Value)     // fills in Value.Restart
-	// Queries serve TopPath and IncidentsPath.
+	// Queries serve TopPath, IncidentsPath and UsagePath.
 	Queries map[string]http.Handler
-	// Usage serves UsagePath.
-	Usage func(ctx context.Context, q usage.Query) (usage.Report, error)
 	// ArchiveBase serves ArchiveBasePath.
 	ArchiveBase func(ctx context.Context) (index uint64, err error)
 	// CheckCertificate returns nil if the client certificate of the request with this context identifies root. It is
@@ -170,10 +171,6 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 			setHeaders(w)
 			query.ServeHTTP(w, r)
 		}
-		return
-	}
-	if r.URL.Path == UsagePath && cfg.Usage != nil {
-		cfg.serveUsage(w, r)
 		return
 	}
 	if r.URL.Path == ArchiveBasePath && cfg.ArchiveBase != nil {

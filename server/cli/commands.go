@@ -14,7 +14,6 @@ import (
 	"sluice/server/cli/undo"
 	"sluice/server/daemon"
 	"sluice/server/features"
-	"sluice/server/features/quotas/command"
 	"sluice/server/proxy"
 )
 
@@ -53,7 +52,6 @@ func builtinCommands() []Command {
 		}
 	}
 	return append(commands, []Command{
-		withEnviron(usage.Verb, usage.Summary, usage.Run),
 		withinMemoryLimit(Command{undo.HistoryVerb, undo.HistorySummary, func(in Invocation) (int, os.Signal) {
 			return undo.History(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}}),

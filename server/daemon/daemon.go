@@ -25,7 +25,6 @@ import (
 	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
-	"sluice/runtime/workers/compactor"
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/conn/tlsconfig"
@@ -241,16 +240,6 @@ func (d *Daemon) Serve(ctx context.Context) {
 	ctx, d.cancel = context.WithCancel(ctx)
 	close(d.serving)
 	d.tasks.Go(func() { watchDescriptors(ctx, d.metrics, d.log) })
-	if d.cfg.AutoCompactionRetention > 0 && d.cfg.AutoCompactionMode != config.ModeQuota {
-		m := memberAdapter{d.member}
-		d.tasks.Go(func() {
-			compactor.Run(ctx, compactor.Config{
-				Mode: d.cfg.AutoCompactionMode, Retention: d.cfg.AutoCompactionRetention,
-				Leading:  func() bool { return m.Leader() == m.MemberID() },
-				Revision: m.Revision, Compact: m.Compact, Logger: d.log,
-			})
-		})
-	}
 }
 
 // Stop shuts down in etcd's order: client URLs, metrics URLs, member, peer URLs. In-flight client calls have grace to

@@ -13,6 +13,8 @@ import (
 	"sluice/internal/loads"
 	"sluice/runtime"
 	"sluice/runtime/settings"
+	"sluice/runtime/workers/system"
+	"sluice/runtime/workers/worker"
 	"sluice/server/access/auditing"
 	"sluice/server/admin"
 	"sluice/server/config"
@@ -74,6 +76,9 @@ type Host struct {
 	Initialized bool // the data directory already had a WAL
 	// Audit is told of every call. Attach may replace it.
 	Audit auditing.Log
+	// Prefixes is runtime.Config.Prefixes, and Quotas returns the prefix quotas with their use. Attach may set them.
+	Prefixes func(m *runtime.Member, env worker.Env, next system.Proposer) runtime.Prefixes
+	Quotas   func() []report.PrefixQuota
 	// Ignore ignores a setting that has failed with err, and reports whether it could. It cannot for a flag.
 	Ignore func(setting string, err error) bool
 	// Neighbours and Requests reach peers without the member's transport. They are set after Attach.
@@ -108,6 +113,7 @@ func (d *Daemon) attachFeatures() error {
 	d.host = Host{
 		Config: d.cfg, Log: d.log, LogDropped: d.logDropped, Metrics: d.metrics, Conditions: &d.conditions,
 		Events: d.events, Clients: d.loads, Initialized: d.initialized, Audit: auditing.Off, Ignore: d.ignoreFailed,
+		Quotas: func() []report.PrefixQuota { return nil },
 	}
 	for _, f := range d.features {
 		if f.Attach == nil {

@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -12,12 +11,11 @@ import (
 	"sluice/server/report"
 	"sluice/server/serving"
 	"sluice/server/web"
-	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
 
-// memberAdapter adapts a member to the HTTP endpoints and the auto-compactor.
+// memberAdapter adapts a member to the HTTP endpoints.
 type memberAdapter struct{ *runtime.Member }
 
 var _ serving.FullMember = (*runtime.Member)(nil)
@@ -109,26 +107,6 @@ func (m memberAdapter) RaftStatus() web.RaftStatus {
 		out.Progress[text.Hex(id)] = web.Progress{Match: p.Match, Next: p.Next, State: p.State.String()}
 	}
 	return out
-}
-
-// Revision is the store's current revision.
-func (m memberAdapter) Revision() int64 {
-	view := m.View()
-	defer view.Release()
-	return view.KV.Revision()
-}
-
-// Compact proposes a compaction in the system lane, where a flood of writes cannot keep it out. A revision that is
-// already compacted is not an error.
-func (m memberAdapter) Compact(ctx context.Context, revision int64) error {
-	result, err := m.Propose(ctx, &wire.Request{Compaction: &wire.CompactionRequest{Revision: revision}}, propose.System)
-	if err == nil {
-		err = result.Err
-	}
-	if err == nil || errors.Is(err, mvcc.ErrCompacted) {
-		return nil
-	}
-	return fmt.Errorf("compact up to revision %d: %w", revision, err)
 }
 
 // discard is a range sink that drops its input.

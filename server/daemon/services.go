@@ -78,6 +78,7 @@ func (d *Daemon) memberConfig() runtime.Config {
 	cfg.Settings, cfg.RepairTransport = d.settings, d.newRepairTransport()
 	d.host.Neighbours, d.host.Requests = cfg.Neighbours, cfg.RepairTransport
 	cfg.Conditions, cfg.Auto, cfg.Audit = &d.conditions, d.autoOptions(), d.host.Audit.Automatic
+	cfg.Prefixes = d.host.Prefixes
 	cfg.Clock, cfg.CPU, cfg.Events = d.machine.Clock, d.machine.CPU, d.events
 	cfg.Disk, cfg.SegmentBytes = d.machine.Disk, d.machine.SegmentBytes
 	sizeMember(&cfg, &d.memory)

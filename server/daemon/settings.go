@@ -40,6 +40,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) r
 		BatchInterval: c.BackendBatchInterval, BatchLimit: c.BackendBatchLimit,
 		BatchDeferFew: c.Origin("backend-batch-interval") == settings.FromDefault,
 		DefragBytes:   int64(c.BootstrapDefragThresholdMiB) << 20, RequestBytesMax: int64(c.RequestBytesMax),
+		CompactMode:          c.AutoCompactionMode,
 		CompactionRecordsMax: c.CompactionBatchLimit, CompactionPause: c.CompactionSleepInterval,
 		ProgressInterval: c.WatchProgressNotifyInterval, WarningDuration: c.WarnApplyDuration, TokenTTL: c.AuthTokenTTL,
 		DowngradeCheck:      c.DowngradeCheckTime,

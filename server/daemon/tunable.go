@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"net/http"
 	"path/filepath"
 	"time"
 
@@ -10,7 +11,6 @@ import (
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/daemon/savedsettings"
-	"sluice/server/features/quotas/usage"
 	"sluice/server/report"
 )
 
@@ -63,10 +63,8 @@ func (d *Daemon) adminConfig() admin.Config {
 		Save:             func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
 		Forget:           func(names []string) error { return d.saved.Forget(names) },
 		Describe:         func(values []settings.Value) { d.saved.Describe(values) },
-		Usage: func(ctx context.Context, q usage.Query) (usage.Report, error) {
-			return d.member.Usage(ctx, q)
-		},
-		ArchiveBase: func(ctx context.Context) (uint64, error) { return d.member.RequestArchiveBase(ctx) },
+		Queries:          map[string]http.Handler{},
+		ArchiveBase:      func(ctx context.Context) (uint64, error) { return d.member.RequestArchiveBase(ctx) },
 	}
 }
 

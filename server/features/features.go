@@ -7,6 +7,7 @@ import (
 	"sluice/server/daemon"
 	"sluice/server/features/audit"
 	"sluice/server/features/diagnosis"
+	"sluice/server/features/quotas"
 )
 
 // All returns the features, in the order in which they are attached.
@@ -14,5 +15,6 @@ func All() []daemon.Feature {
 	return []daemon.Feature{
 		audit.Feature,
 		diagnosis.Feature,
+		quotas.Feature,
 	}
 }

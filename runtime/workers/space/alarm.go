@@ -94,7 +94,7 @@ func (g *Guard) setAlarm(ctx context.Context, vs voters) error {
 			low = append(low, text.Hex(id))
 		}
 		g.env.Log.Warn("too few voters have free disk space; raising the NOSPACE alarm",
-			zap.Strings("low-member-ids", low), g.cfg.Usage.Largest())
+			zap.Strings("low-member-ids", low), g.cfg.Largest())
 	} else {
 		g.env.Log.Info("enough voters have free disk space; disarming the NOSPACE alarm")
 	}

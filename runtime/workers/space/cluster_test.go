@@ -84,7 +84,8 @@ func (m *member) build(t *testing.T, noReserve bool) {
 	volumes.stat = func(string) (uint64, int64, error) { return 1, m.free.Load(), nil }
 	env := worker.Env{ID: m.id, Log: zap.NewNop(), Election: time.Second, RequestTimeout: 7 * time.Second}
 	m.Guard = NewGuard(env, volumes, GuardConfig{
-		Alarm: m, Board: m, Network: m, Reclaim: func() {}, Metrics: prometheus.NewRegistry(),
+		Largest: zap.Skip,
+		Alarm:   m, Board: m, Network: m, Reclaim: func() {}, Metrics: prometheus.NewRegistry(),
 		Tables: func() apply.Tables { return apply.Tables{Members: m.table} }, Applied: m.applied.Load,
 		Load: func() Load {
 			return Load{Unflushed: m.unflushed.Load(), Database: 10 * testReserve, FreePages: m.freePages.Load()}

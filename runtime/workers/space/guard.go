@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
 
 	"sluice/internal/meter"
 	"sluice/mailbox"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/worker"
-	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 )
 
@@ -37,7 +37,7 @@ type GuardConfig struct {
 	Metrics         prometheus.Registerer
 
 	Alarm   Alarm
-	Usage   *usage.Monitor // optional; names the largest prefixes in the log
+	Largest func() zap.Field // names the largest prefixes in the log
 	Board   Board
 	Network Network
 }

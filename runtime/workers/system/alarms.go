@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/workers/worker"
-	"sluice/server/features/quotas/usage"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -28,9 +27,9 @@ type Member interface {
 
 // Alarms raises the alarms that a member detects itself. It is safe for concurrent use.
 type Alarms struct {
-	Member Member
-	Log    *zap.Logger
-	Usage  *usage.Monitor // optional; names the largest prefixes in the log
+	Member  Member
+	Log     *zap.Logger
+	Largest func() zap.Field // names the largest prefixes in the log
 }
 
 // Run raises NOSPACE after each signal from apply, which cannot wait for a proposal. A learner or a fenced member
@@ -54,7 +53,7 @@ func (a Alarms) RaiseNoSpace(ctx context.Context) error {
 	}
 	total, _, quota := a.Member.DBSize()
 	a.Log.Warn("message exceeded backend quota; raising alarm",
-		zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total), a.Usage.Largest())
+		zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total), a.Largest())
 	return a.activateNoSpace(ctx, a.Member.MemberID())
 }
 

@@ -11,9 +11,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"sluice/internal/text"
 	"sluice/runtime/backup/archive/format"
 	"sluice/server/cli/undo/kubernetes"
-	"sluice/server/features/quotas/usage"
 )
 
 // shownBytesMax is how much of a value a table shows.
@@ -272,7 +272,7 @@ func (p *tablePrinter) result(r *revertReport) {
 }
 
 // printable quotes text as a Go string if it is empty, or has a space, a quote or anything unprintable.
-func printable(text []byte) string { return usage.Name(string(text)) }
+func printable(name []byte) string { return text.Key(string(name)) }
 
 // describe shows the start of a value and its lease, or a dash for a key that does not exist.
 func describe(kv *mvccpb.KeyValue) string {

@@ -40,7 +40,7 @@ type diagnosis struct {
 	incidents *incidents.History
 	top       http.Handler
 
-	lossRises, quotaRises selfcheck.Rises
+	lossRises selfcheck.Rises
 }
 
 func attach(h *daemon.Host) (daemon.Hooks, error) {
@@ -57,7 +57,7 @@ func (d *diagnosis) serve(pages *web.Config, routes *admin.Config) {
 	d.pipeline = d.newPipeline()
 	pages.Pipeline = d.pipelinePage()
 	routes.Changed, routes.Cluster = d.pipeline.SettingsChanged, d.adminCluster
-	routes.Queries = map[string]http.Handler{admin.TopPath: d.top, admin.IncidentsPath: d.incidents}
+	routes.Queries[admin.TopPath], routes.Queries[admin.IncidentsPath] = d.top, d.incidents
 }
 
 func (d *diagnosis) authEnabled() bool { return d.Member.Tables().Auth.Enabled() }

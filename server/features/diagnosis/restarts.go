@@ -30,10 +30,8 @@ func (d *diagnosis) recordStart() {
 	if _, missing := os.Stat(d.incidentsDir()); missing != nil && after == "" {
 		start.Text = strings.TrimSuffix(start.Text, ".") + " with a new data directory."
 		if d.Initialized {
-			view := d.Member.View()
-			defer view.Release()
 			start = event.New(event.Start, "{member} started Sluice %s at revision %d, on data that was restored from a "+
-				"snapshot, or that etcd or an older Sluice has left.", config.Own, view.KV.Revision())
+				"snapshot, or that etcd or an older Sluice has left.", config.Own, d.Member.Revision())
 			start.Planned = event.Member // etcd has announced no stop
 		}
 	}

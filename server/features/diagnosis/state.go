@@ -13,21 +13,10 @@ import (
 func (d *diagnosis) features() *report.Features {
 	f := &report.Features{
 		Shared: d.SharedSettings(), PeerURLMismatch: d.PeerURLMismatch(), Credentials: d.credentialStates(),
-		Refusing: serving.FactsOf(d.Member).Impairment(),
+		Refusing: serving.FactsOf(d.Member).Impairment(), Quotas: d.Quotas(),
 	}
 	f.ExportFailing, f.LogDropping = d.telemetryLosses()
 	f.Traces, _ = d.TraceLoss.Report()
-	quotas, exceeded := d.Member.Quotas(), map[string]float64{}
-	for _, q := range quotas {
-		exceeded[q.Prefix] = float64(q.Exceeded)
-	}
-	rose := d.quotaRises.Observe(time.Now(), exceeded)
-	for _, q := range quotas {
-		f.Quotas = append(f.Quotas, report.PrefixQuota{
-			Rule: q.Rule, Prefix: q.Prefix, Keys: q.Keys, KeysMax: q.KeysMax, Bytes: q.LiveBytes, BytesMax: q.BytesMax,
-			WarnOnly: q.WarnOnly, Exceeded: !rose[q.Prefix].IsZero(),
-		})
-	}
 	return f
 }
 

@@ -1,5 +1,5 @@
-// Package usage is the command sluice usage.
-package usage
+// Package command is the command sluice usage.
+package command
 
 import (
 	"context"

@@ -27,10 +27,10 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/gates"
+	"sluice/internal/text"
 	"sluice/mailbox"
 	"sluice/runtime/settings"
 	"sluice/runtime/workers/worker"
-	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
@@ -311,7 +311,7 @@ func describe(quota *rule, over *excess) string {
 		unit = settings.Bytes
 	}
 	option := strings.TrimPrefix(string(over.gate), "share-")
-	return fmt.Sprintf("prefix=%s:%s=%s", usage.Name(quota.Prefix), option, unit.Format(over.limit))
+	return fmt.Sprintf("prefix=%s:%s=%s", text.Key(quota.Prefix), option, unit.Format(over.limit))
 }
 
 // report counts a write that exceeds a quota, and logs it unless another was logged recently.

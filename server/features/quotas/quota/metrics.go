@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice/internal/text"
 	"sluice/server/features/quotas/usage"
 	"sluice/stages/apply"
 )
@@ -19,7 +20,7 @@ func (g *Guard) Quotas() (quotas []usage.Quota) {
 		for _, r := range rules {
 			used := r.span.live(view.KV)
 			quotas = append(quotas, usage.Quota{
-				Rule: r.position, Prefix: usage.Name(r.Prefix), WarnOnly: r.WarnOnly,
+				Rule: r.position, Prefix: text.Key(r.Prefix), WarnOnly: r.WarnOnly,
 				Keys: used.keys, KeysMax: r.KeysMax, LiveBytes: used.bytes, BytesMax: r.BytesMax,
 			})
 		}

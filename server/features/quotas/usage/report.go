@@ -3,9 +3,8 @@ package usage
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 
+	"sluice/internal/text"
 	"sluice/stages/apply/mvcc"
 )
 
@@ -66,7 +65,7 @@ func (r Row) Bytes() int64 { return r.LiveBytes + r.HistoryBytes }
 
 func newRow(prefix string, u mvcc.Usage) Row {
 	return Row{
-		Prefix: Name(prefix), Raw: []byte(prefix), Keys: u.Keys, LiveBytes: u.LiveBytes, HistoryBytes: u.HistoryBytes,
+		Prefix: text.Key(prefix), Raw: []byte(prefix), Keys: u.Keys, LiveBytes: u.LiveBytes, HistoryBytes: u.HistoryBytes,
 		RecentWrites: u.Writes, RecentBytes: u.WrittenBytes,
 	}
 }
@@ -81,15 +80,6 @@ type Quota struct {
 	BytesMax  int64  `json:"bytes_max"`
 	WarnOnly  bool   `json:"warn_only"`
 	Exceeded  int64  `json:"exceeded"` // writes that this member has refused or warned about
-}
-
-// Name returns a key as printable text. A key that is empty, or has a space, a quote, a backslash or anything
-// unprintable, becomes a quoted Go string.
-func Name(key string) string {
-	if quoted := strconv.Quote(key); key == "" || len(quoted) != len(key)+2 || strings.Contains(key, " ") {
-		return quoted
-	}
-	return key
 }
 
 // PrefixEnd returns the smallest key above all keys with this prefix, or nil if there is none.
