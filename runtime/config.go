@@ -23,6 +23,7 @@ import (
 	"sluice/stages/propose"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // Config is one member. The daemon fills it from its flags; zero values are not defaults unless said.
@@ -138,7 +139,7 @@ type Config struct {
 	Version members.Version // reported server version
 	Logger  *zap.Logger
 	Metrics *metrics.Metrics // nil discards
-	Tracer  *tracing.Tracer  // is told of sampled requests and of what the member proposes itself; nil tells of nothing
+	Tracer  *tracer.Tracer   // is told of sampled requests and of what the member proposes itself; nil tells of nothing
 	// TrailBytes is what is kept for it of each kind of stamp; 0: tracing's default.
 	TrailBytes int
 	Disk       wal.FS // of the log and the snapshot files; nil is the real one

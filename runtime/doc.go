@@ -22,30 +22,30 @@
 //
 // open.go has the steps of a start. member.go builds the stages, components.go the workers around them, and
 // admission.go the chain that admits a write. wiring.go has the table of the other loops that the member supervises,
-// with their edges and the start order; both Start and Edges read it. server/daemon starts further goroutines,
-// such as the listeners and the compactor. internal/datadir lists the files that a member adds to etcd's. The logic
+// with their edges and the start order; both Start and Edges read it. server/daemon starts the goroutines that do not
+// touch the stages, such as the listeners. internal/datadir lists the files that a member adds to etcd's. The logic
 // lives in the packages below. start has whatever precedes serving:
 //
 //   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
 //   - join: founding, joining or waiting under --initial-cluster-state=auto.
-//   - restorable: the saved states, and the check that a total loss would bring the cluster back.
 //   - notice and retired: what a start tells the operator, and the mark of an outdated directory.
 //   - lineage: telling apart two clusters with the same IDs.
 //   - compat: recognizing the data and peers of an etcd that is too old.
 //
 // workers has whatever runs beside the stages:
 //
-//   - quota: the prefix quotas.
+//   - compactor and autocompact: compactions by age or revision, and near the quota.
 //   - leadership: transfers, failover and the exit of a removed member.
 //   - snapshots: snapshots for lagging followers.
 //   - monitor: cluster version, corruption, disk stalls and the learners' progress.
 //   - leases: forwarding to the leader, and revocation.
 //   - system: alarms and member attributes.
 //   - space: every decision about disk space.
-//   - announce, fence, scrub, repair, backup, archive and others, which package workers itself builds and runs.
+//   - announce, fence, scrub, repair and others, which package workers itself builds and runs.
 //   - worker: their shared environment. runtime/peercall calls several peers at once.
 //
-// offline creates and examines the files of a stopped member.
+// backup has the backups, the archive, and the check that a total loss would bring the cluster back. restore, doctor
+// and dbcheck create and examine the files of a stopped member.
 //
 // # What the table leaves out
 //
@@ -72,8 +72,8 @@
 //     mailbox as package mailboxes describes, and its Gates to Member.meterGates. Declare its edges in stages.go, and
 //     give it a place in stageLoops and in Member.drain.
 //  3. Add it to words.js and map.js in server/features/diagnosis/statuspage/page, and to section 1 of design.md.
-//  4. For a span, follow Persist through package tracing: Trails, Story, parts.go, spans_stages.go and verdict.go. Map
-//     its verdict in internal/cause. No test notices a missing span, so add one to tests/observe.
+//  4. For a span, follow Persist from tracing.Trails through package tracer: Story, parts.go, spans_stages.go and
+//     verdict.go. Map its verdict in internal/cause. No test notices a missing span, so add one to tests/observe.
 //
 // Rule: design.md sections 1 to 3 and 5; contract/disk-and-peer.md sections 5 and 7.
 package runtime

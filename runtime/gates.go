@@ -6,8 +6,8 @@ import (
 	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/runtime/settings"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // MailboxSettings returns the names of the settings that size a mailbox, the one for its capacity first. A mailbox of
@@ -35,7 +35,7 @@ type observableGates interface {
 var _, _ observableGates = (*mailbox.Mailbox[int])(nil), (*credited[int])(nil)
 
 // meterGates registers the member's gates with the metrics and the tracer. Those with the same name are added up.
-func (m *Member) meterGates(local *tracing.Home) {
+func (m *Member) meterGates(local *tracer.Home) {
 	parts := map[string][]func() mailbox.GateStats{}
 	register := func(name string, read func() mailbox.GateStats) {
 		if name != "" {

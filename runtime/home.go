@@ -7,7 +7,7 @@ import (
 	"sluice/runtime/start/compare"
 	"sluice/runtime/start/lineage"
 	"sluice/runtime/workers/leases"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // answers are the questions of other members that this one answers.
@@ -21,27 +21,27 @@ func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers[compare.Call] = m.comparison.Serve
 	answers[callTokenAlive] = m.serveTokenAlive
 	if m.cfg.Tracer != nil {
-		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
+		answers[tracer.CallKeep] = m.cfg.Tracer.Answer
 	}
 	return answers
 }
 
 // home shows the member to its Tracer.
-func (m *Member) home() tracing.Home {
-	return tracing.Home{
+func (m *Member) home() tracer.Home {
+	return tracer.Home{
 		ID: m.boot.MemberID, Trails: m.meters.trails, Leader: m.Leader, Members: m.fellows, Pacer: m.pacing.Pacer,
 		Ask: func(ctx context.Context, id uint64, question []byte) ([]byte, error) {
-			return m.net.Call(ctx, id, tracing.CallKeep, question)
+			return m.net.Call(ctx, id, tracer.CallKeep, question)
 		},
 	}
 }
 
 // fellows are the members, this one among them.
-func (m *Member) fellows() []tracing.Fellow {
+func (m *Member) fellows() []tracer.Fellow {
 	list := m.net.Members().List()
-	fellows := make([]tracing.Fellow, 0, len(list))
+	fellows := make([]tracer.Fellow, 0, len(list))
 	for _, x := range list {
-		fellows = append(fellows, tracing.Fellow{
+		fellows = append(fellows, tracer.Fellow{
 			ID: x.ID, Name: x.Name, Sluice: x.ID != m.boot.MemberID && m.net.Sluice(x.ID),
 		})
 	}

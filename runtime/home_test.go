@@ -12,6 +12,7 @@ import (
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // gathered keeps the spans of a whole cluster.
@@ -61,9 +62,9 @@ func (g *gathered) names(t *testing.T) (names []string) {
 // are asked over the members' own network; so is a read.
 func TestTraceAcrossMembers(t *testing.T) {
 	all := &gathered{}
-	var tracers []*tracing.Tracer
+	var tracers []*tracer.Tracer
 	change := func(cfg *Config) {
-		cfg.Tracer = tracing.NewTracer(tracing.Config{
+		cfg.Tracer = tracer.NewTracer(tracer.Config{
 			Name: cfg.Name, Slow: time.Nanosecond, Exporter: all, Beat: cfg.Heartbeat,
 		})
 		tracers = append(tracers, cfg.Tracer)

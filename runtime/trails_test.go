@@ -12,6 +12,7 @@ import (
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // story is times in the order in which they must have come.
@@ -179,9 +180,9 @@ func TestTrailsOfARead(t *testing.T) {
 // The end of a lease that has run out is a request of the leader's own: it has a trip, and a stamp that says since when
 // it was due.
 func TestTrailsOfAnExpiry(t *testing.T) {
-	var tracers []*tracing.Tracer
+	var tracers []*tracer.Tracer
 	change := func(cfg *Config) {
-		cfg.Tracer = tracing.NewTracer(tracing.Config{Name: cfg.Name, Slow: time.Nanosecond, Beat: cfg.Heartbeat})
+		cfg.Tracer = tracer.NewTracer(tracer.Config{Name: cfg.Name, Slow: time.Nanosecond, Beat: cfg.Heartbeat})
 		tracers = append(tracers, cfg.Tracer)
 	}
 	inCluster(t, 3, change, func(t *testing.T, c *cluster) {

@@ -3,8 +3,6 @@ package tracing
 import (
 	"context"
 	"encoding/hex"
-	"slices"
-	"strings"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -18,7 +16,7 @@ type Context struct {
 	// From is the parent of Span itself, the client's: zero if it named none. It stays on this member.
 	From [8]byte
 
-	shed drop // the limit that kept the request from being sampled
+	Shed Drop // the limit that kept the request from being sampled
 }
 
 // ContextBytes is the size of an encoded Context.
@@ -51,32 +49,12 @@ func DecodeContext(b []byte) (c Context, ok bool) {
 	return c, c.Valid()
 }
 
-// W3C trace context lets a longer tracestate lose whole entries from its end, the long ones first.
-const traceStateBytesMax, traceStateEntryBytesMax = 512, 128
-
-// validTraceState returns a W3C tracestate header in normal form, or "" if it is invalid.
-func validTraceState(header string) string {
-	state, err := trace.ParseTraceState(header)
-	if err != nil {
-		return ""
-	}
-	header = state.String()
-	for len(header) > traceStateBytesMax {
-		entries := strings.Split(header, ",")
-		drop := len(entries) - 1
-		for i, entry := range entries {
-			if len(entry) > traceStateEntryBytesMax {
-				drop = i
-			}
-		}
-		header = strings.Join(slices.Delete(entries, drop, drop+1), ",")
-	}
-	return header
-}
-
 // ParseTraceparent parses a W3C traceparent header. It reports false if the header is invalid.
 func ParseTraceparent(s string) (c Context, ok bool) {
 	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": s})
 	parent := trace.SpanContextFromContext(ctx)
 	return Context{Trace: parent.TraceID(), Span: parent.SpanID(), Sampled: parent.IsSampled()}, parent.IsValid()
 }
+
+// Drop is the reason why a request is not traced, or 0. The tracer has its values.
+type Drop uint8

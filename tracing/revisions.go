@@ -8,7 +8,7 @@ type Revisions Trail
 func (r *Revisions) Record(index uint64, revision int64) {
 	// One stamp stands for a run of consecutive entries and revisions. Its Bytes is the first revision.
 	extended, now := false, Clock()
-	(*Trail)(r).backward(func(st *Stamp) bool {
+	(*Trail)(r).Backward(func(st *Stamp) bool {
 		extended = index == st.Last+1 && revision == st.Bytes+int64(index-st.First)
 		if extended {
 			st.Last, st.Out = index, now

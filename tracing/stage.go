@@ -37,8 +37,8 @@ type Stamp struct {
 	Heartbeat   uint64        // of a leader's read round: the number, in Term, of the heartbeat that asked the others about it
 }
 
-// direct reports whether a leader has responded to a follower's read round without asking another member.
-func (st Stamp) direct() bool { return st.Peer != 0 && st.Heartbeat == 0 }
+// Direct reports whether a leader has responded to a follower's read round without asking another member.
+func (st Stamp) Direct() bool { return st.Peer != 0 && st.Heartbeat == 0 }
 
 var base = time.Now()
 
@@ -71,3 +71,9 @@ func (s *Stage) Record(st Stamp) {
 
 // Meter returns the stage's histograms.
 func (s *Stage) Meter() *metrics.Stage { return s.meter }
+
+// WallOffset returns what to add to a time of Clock to get Unix time.
+func WallOffset() int64 {
+	now := time.Now()
+	return now.UnixNano() - int64(now.Sub(base))
+}

@@ -70,17 +70,17 @@ func (t *Trail) Find(key uint64) (found Stamp, ok bool) {
 	return found, ok
 }
 
-// newest returns the latest stamp, or a zero one.
-func (t *Trail) newest() (found Stamp) {
-	t.backward(func(st *Stamp) bool {
+// Newest returns the latest stamp, or a zero one.
+func (t *Trail) Newest() (found Stamp) {
+	t.Backward(func(st *Stamp) bool {
 		found = *st
 		return false
 	})
 	return found
 }
 
-// backward calls fn with every stamp, the newest first, until fn returns false. The recorder waits meanwhile.
-func (t *Trail) backward(fn func(*Stamp) bool) {
+// Backward calls fn with every stamp, the newest first, until fn returns false. The recorder waits meanwhile.
+func (t *Trail) Backward(fn func(*Stamp) bool) {
 	if t == nil {
 		return
 	}
@@ -93,8 +93,8 @@ func (t *Trail) backward(fn func(*Stamp) bool) {
 	}
 }
 
-// termBegan returns the time of the first stamp of a term or a later one, which bounds a search for it.
-func (t *Trail) termBegan(term uint64) int64 {
+// TermBegan returns the time of the first stamp of a term or a later one, which bounds a search for it.
+func (t *Trail) TermBegan(term uint64) int64 {
 	if t != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -115,10 +115,10 @@ func (t *Trail) at(i int) *Stamp {
 
 // Each calls fn with the stamps that key, which is not 0, lies in, the newest first, until fn returns false. fn must
 // be short: the recorder waits for it.
-func (t *Trail) Each(key uint64, fn func(Stamp) bool) { t.each(key, math.MinInt64, fn) }
+func (t *Trail) Each(key uint64, fn func(Stamp) bool) { t.EachSince(key, math.MinInt64, fn) }
 
-// each is Each of the stamps whose Out is at least since, in a trail that one goroutine records: it comes in that order.
-func (t *Trail) each(key uint64, since int64, fn func(Stamp) bool) {
+// EachSince is Each of the stamps whose Out is at least since, in a trail that one goroutine records: it comes in that order.
+func (t *Trail) EachSince(key uint64, since int64, fn func(Stamp) bool) {
 	if t == nil {
 		return
 	}
@@ -180,8 +180,8 @@ func NewTrails(bytes int) *Trails {
 	}
 }
 
-// bytes returns the memory that the ring buffers have taken so far.
-func (t *Trails) bytes() (sum int64) {
+// Bytes returns the memory that the ring buffers have taken so far.
+func (t *Trails) Bytes() (sum int64) {
 	for _, trail := range [...]*Trail{
 		t.Append, t.Persist, t.Commit, t.Ack, t.Apply, t.Flush, t.Round, t.Watch, t.Sent, t.Expire, t.Heartbeat,
 		t.HeldBack, t.Leader, (*Trail)(t.Revisions), (*Trail)(t.Leases),

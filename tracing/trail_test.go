@@ -58,7 +58,7 @@ func TestTrailFindsAll(t *testing.T) {
 		for key := uint64(1); key < next+3; key++ {
 			since := r.Int64N(80)
 			var got, want []Stamp
-			trail.each(key, since, func(st Stamp) bool { got = append(got, st); return true })
+			trail.EachSince(key, since, func(st Stamp) bool { got = append(got, st); return true })
 			for _, st := range slices.Backward(all) {
 				if st.First <= key && key <= st.Last && st.Out >= since {
 					want = append(want, st)
@@ -86,7 +86,7 @@ func TestTrailGrowsOnlyToKeepRecentStamps(t *testing.T) {
 				t.Fatalf("found %+v, want %+v", got, want)
 			}
 		}
-		return trails.bytes()
+		return trails.Bytes()
 	}
 	if early, late := record(30*time.Minute, time.Second), record(2*time.Hour, time.Second); late != early {
 		t.Errorf("a steady load grew the trail from %d to %d bytes", early, late)

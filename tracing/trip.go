@@ -23,8 +23,8 @@ type Trip struct {
 	Arrived int64 // its handler begins, or the transport first holds it back; see also Received
 	Ended   int64 // its answer is given to the transport
 
-	waited  *gateWait // nil unless it waited at a gate
-	noticed int64     // the value of Arrived before Received changed it, or 0
+	Gates   *GateWait // nil unless it waited at a gate
+	Noticed int64     // the value of Arrived before Received changed it, or 0
 
 	// Of a request with a password.
 	Hashing int64 // it began to wait for its turn to hash
@@ -40,8 +40,8 @@ type Trip struct {
 	Index  uint64
 	// Proposal is the ID of a request that has no outcome. It finds its entry.
 	Proposal   uint64
-	unappended bool   // it ended before it reached this member's log
-	leader     uint64 // to which it was then forwarded; 0 on the leader
+	Unappended bool   // it ended before it reached this member's log
+	Leader     uint64 // to which it was then forwarded; 0 on the leader
 
 	// Compacted is when a physical compaction stopped waiting for the removal of the history.
 	Compacted int64
@@ -86,20 +86,20 @@ type Trip struct {
 func (t *Trip) Received(at int64) {
 	const lateMin = int64(20 * time.Millisecond)
 	if at > 0 && t.Arrived-at >= lateMin {
-		t.noticed, t.Arrived = t.Arrived, at
+		t.Noticed, t.Arrived = t.Arrived, at
 	}
 }
 
 // Rearrive times a request from now, after a delay that was intended.
-func (t *Trip) Rearrive() { t.noticed, t.Arrived = 0, Clock() }
+func (t *Trip) Rearrive() { t.Noticed, t.Arrived = 0, Clock() }
 
-// failed reports whether a request ended with a server error. A wait that reaches the client's deadline is none.
-func (t *Trip) failed() bool {
-	return serverFault(t.Code) && (!t.Waits || codes.Code(t.Code) != codes.DeadlineExceeded)
+// Failed reports whether a request ended with a server error. A wait that reaches the client's deadline is none.
+func (t *Trip) Failed() bool {
+	return ServerFault(t.Code) && (!t.Waits || codes.Code(t.Code) != codes.DeadlineExceeded)
 }
 
-// serverFault says whether a gRPC status is not the client's own doing.
-func serverFault(code uint32) bool {
+// ServerFault says whether a gRPC status is not the client's own doing.
+func ServerFault(code uint32) bool {
 	switch codes.Code(code) {
 	case codes.Unknown, codes.DeadlineExceeded, codes.ResourceExhausted, codes.Aborted, codes.Internal, codes.Unavailable,
 		codes.DataLoss:
@@ -108,19 +108,19 @@ func serverFault(code uint32) bool {
 	return false
 }
 
-// interrupted reports whether a request ended while it was still waiting: by a timeout, a cancellation or the loss of
+// Interrupted reports whether a request ended while it was still waiting: by a timeout, a cancellation or the loss of
 // the leader. A prompt refusal has the same code as the server's timeout.
-func (t *Trip) interrupted() bool {
+func (t *Trip) Interrupted() bool {
 	code := codes.Code(t.Code)
 	if code == codes.Unavailable {
 		const refusalMax = int64(100 * time.Millisecond)
-		return t.Queued != 0 || t.Joined != 0 || t.waited != nil || t.Ended-t.Arrived > refusalMax
+		return t.Queued != 0 || t.Joined != 0 || t.Gates != nil || t.Ended-t.Arrived > refusalMax
 	}
 	return code == codes.Canceled || code == codes.DeadlineExceeded
 }
 
-// changesMembers reports whether the request became a membership entry, which cannot carry a trace context.
-func (t *Trip) changesMembers() bool {
+// ChangesMembers reports whether the request became a membership entry, which cannot carry a trace context.
+func (t *Trip) ChangesMembers() bool {
 	return t.Index != 0 && strings.HasPrefix(t.Method, "/etcdserverpb.Cluster/")
 }
 

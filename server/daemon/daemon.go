@@ -37,10 +37,10 @@ import (
 	"sluice/server/rpc"
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
 	"sluice/tracing/otlp"
 	"sluice/tracing/traceloss"
+	"sluice/tracing/tracer"
 )
 
 // stopExtra is the time that stopping a member may take in addition to the request timeout.
@@ -61,7 +61,7 @@ type Daemon struct {
 	machine        machine.Machine
 	log            *zap.Logger
 	metrics        *metrics.Metrics
-	tracer         *tracing.Tracer
+	tracer         *tracer.Tracer
 	exporter       *otlp.Exporter // nil: traces are not exported
 	member         *runtime.Member
 	clients        *rpc.Server

@@ -24,9 +24,9 @@ import (
 	"sluice/server/rpc"
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
 	"sluice/tracing/traceloss"
+	"sluice/tracing/tracer"
 )
 
 // Feature is an optional part of the program. The daemon imports none: package features lists them, and the program
@@ -94,7 +94,7 @@ type Built struct {
 	Services  *rpc.Server
 	Transport *peer.Transport
 	Settings  *settings.Registry
-	Tracer    *tracing.Tracer
+	Tracer    *tracer.Tracer
 	TraceLoss *traceloss.Window // nil unless tracing is enabled
 	Ceilings  map[string]int64  // the largest values of settings that fit the memory limit
 

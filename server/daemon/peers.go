@@ -20,7 +20,7 @@ import (
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // network creates the peer transport.
@@ -118,13 +118,13 @@ func peerCallHandler(handle func(request []byte) ([]byte, error)) http.Handler {
 		ctx, cancel := context.WithTimeout(r.Context(), peerCallQueueTimeout)
 		defer cancel()
 		if inflight.Acquire(ctx, 1) != nil {
-			http.Error(w, tracing.ErrBusy.Error(), http.StatusServiceUnavailable)
+			http.Error(w, tracer.ErrBusy.Error(), http.StatusServiceUnavailable)
 			return
 		}
 		defer inflight.Release(1)
 		response, err := handle(request)
 		switch {
-		case errors.Is(err, tracing.ErrBusy):
+		case errors.Is(err, tracer.ErrBusy):
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusBadRequest)

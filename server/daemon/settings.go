@@ -16,6 +16,7 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) runtime.Config {
@@ -95,7 +96,7 @@ func compactHashCheck(c *config.Config) time.Duration {
 	return c.CompactHashCheckTime
 }
 
-func rpcConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics, tracer *tracing.Tracer) rpc.Config {
+func rpcConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics, tracer *tracer.Tracer) rpc.Config {
 	return rpc.Config{
 		ServerVersion: config.Version, RequestBytesMax: int64(c.RequestBytesMax), TxnOpsMax: int(c.TxnOpsMax),
 		StreamsMax: c.ConcurrentStreamsMax, RequestTimeout: c.RequestTimeout(), ElectionTimeout: c.Election,

@@ -22,9 +22,9 @@ import (
 	"sluice/server/config"
 	"sluice/server/conn/tlsconfig"
 	"sluice/server/memory"
-	"sluice/tracing"
 	"sluice/tracing/otlp"
 	"sluice/tracing/traceloss"
+	"sluice/tracing/tracer"
 )
 
 const (
@@ -37,7 +37,7 @@ const (
 // buildTracer creates the tracer and, if tracing is enabled, the exporter. Both are idle until runTracer.
 func (d *Daemon) buildTracer() (err error) {
 	c := d.cfg
-	options := tracing.Config{
+	options := tracer.Config{
 		Name: c.Name, Slow: c.Trace.Slow, Queued: c.Trace.Queued, Samples: c.TracingSamplesPerMillion,
 		Spans: c.Trace.SpansPerSecond, Beat: c.Heartbeat, Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
 		IgnoreParent: c.Trace.IgnoreParent, Clients: d.loads,
@@ -65,7 +65,7 @@ func (d *Daemon) buildTracer() (err error) {
 			zap.String("exporter", exporter), zap.Bool("tls", secure),
 			zap.Int("samples-per-million", c.TracingSamplesPerMillion))
 	}
-	d.tracer = tracing.NewTracer(options)
+	d.tracer = tracer.NewTracer(options)
 	d.metrics.AddMailbox(d.tracer.Mailbox())
 	return nil
 }

@@ -7,33 +7,33 @@ import (
 	"sluice/internal/steps"
 	"sluice/server/memory"
 	"sluice/server/report/counters"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // Figures are what a member tells of itself. Rates are per second.
 type Figures struct {
-	At        time.Time        `json:"at"`
-	Version   string           `json:"version"`
-	Up        float64          `json:"up_s"`
-	Window    float64          `json:"window_s"` // that rates and percentiles are over; 0 before the second reading
-	Raft      Raft             `json:"raft"`
-	Reads     float64          `json:"reads"`  // ranges, those of transactions included
-	Writes    float64          `json:"writes"` // log entries applied, which are the same on all members
-	Requests  []Request        `json:"requests"`
-	Mailboxes []Mailbox        `json:"mailboxes"`
-	Stages    []Stage          `json:"stages"`
-	Gates     []Gate           `json:"gates"`
-	Turns     []Turns          `json:"turns"`
-	Quorum    Spread           `json:"quorum"` // on the leader: the wait for others after its own disk
-	Commit    Spread           `json:"commit"` // on the leader: from append to commit
-	Watch     Watch            `json:"watch"`
-	Store     Store            `json:"store"`
-	Clients   []Client         `json:"clients"` // the heaviest of the last minute
-	Slow      []tracing.Record `json:"slow"`    // the newest first
-	Alarms    []string         `json:"alarms,omitempty"`
-	Stalled   string           `json:"stalled,omitempty"` // why this member should not be asked now
-	Memory    *memory.Usage    `json:"memory,omitempty"`  // likewise
+	At        time.Time       `json:"at"`
+	Version   string          `json:"version"`
+	Up        float64         `json:"up_s"`
+	Window    float64         `json:"window_s"` // that rates and percentiles are over; 0 before the second reading
+	Raft      Raft            `json:"raft"`
+	Reads     float64         `json:"reads"`  // ranges, those of transactions included
+	Writes    float64         `json:"writes"` // log entries applied, which are the same on all members
+	Requests  []Request       `json:"requests"`
+	Mailboxes []Mailbox       `json:"mailboxes"`
+	Stages    []Stage         `json:"stages"`
+	Gates     []Gate          `json:"gates"`
+	Turns     []Turns         `json:"turns"`
+	Quorum    Spread          `json:"quorum"` // on the leader: the wait for others after its own disk
+	Commit    Spread          `json:"commit"` // on the leader: from append to commit
+	Watch     Watch           `json:"watch"`
+	Store     Store           `json:"store"`
+	Clients   []Client        `json:"clients"` // the heaviest of the last minute
+	Slow      []tracer.Record `json:"slow"`    // the newest first
+	Alarms    []string        `json:"alarms,omitempty"`
+	Stalled   string          `json:"stalled,omitempty"` // why this member should not be asked now
+	Memory    *memory.Usage   `json:"memory,omitempty"`  // likewise
 
 	Build        string             `json:"build,omitempty"` // the version with its commit, as in Member.Version
 	AlarmMembers []Alarm            `json:"alarm_members,omitempty"`

@@ -8,8 +8,8 @@ import (
 	"sluice/internal/loads"
 	"sluice/internal/steps"
 	"sluice/server/report/counters"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // Tuning is what a member reports for the advice, the history and sluice tune --cluster. Unless it has a Minute, it
@@ -42,7 +42,7 @@ type Minute struct {
 	Load      steps.Load        `json:"load"`
 	Latencies metrics.Histogram `json:"latencies"`
 	Rates     loads.Report      `json:"rates"`
-	Slowest   []tracing.Record  `json:"slowest,omitempty"`
+	Slowest   []tracer.Record   `json:"slowest,omitempty"`
 	Events    []event.Event     `json:"events,omitempty"`
 }
 

@@ -17,8 +17,8 @@ import (
 	"sluice/server/rpc/response"
 	"sluice/stages/courtesy"
 	"sluice/stages/propose"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // Limits that are not flags.
@@ -100,7 +100,7 @@ type Config struct {
 
 	Writes  *h2.WriteLimit // queues writes within IncomingBytesMax; nil: none wait
 	Metrics *metrics.Metrics
-	Tracer  *tracing.Tracer // nil traces nothing
+	Tracer  *tracer.Tracer // nil traces nothing
 	// Requests are those that large answers and snapshots give way to; nil for none.
 	Requests *courtesy.Requests
 	Logger   *zap.Logger

@@ -13,11 +13,9 @@
 // Hot methods (KV, Watch, LeaseKeepAlive) have their own handlers, which decode directly into the types of
 // stages/wire. The others use the generated registration.
 //
-// Packages under server/internal do the rest:
+// server/conn has the listeners and the state of each connection. The packages below this one do the rest:
 //
-//   - transport: listeners and dispatch of connections to gRPC and HTTP servers
-//   - tlsconfig: TLS configurations
-//   - clientconn: state and traffic counters of each connection
+//   - calltrace: what is traced as one request
 //   - response: response buffers and the read budget
 //   - watchsend: sending of watch responses
 //   - requesttext: requests as text for the log

@@ -17,6 +17,7 @@ import (
 	"sluice/server/conn/transport"
 	"sluice/server/rpc/calltrace"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // callSpans is an exporter that keeps the names of the sampled RPC spans.
@@ -49,14 +50,14 @@ func TestEveryMethodIsTraced(t *testing.T) {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()
 			spans := new(callSpans)
-			tracer := tracing.NewTracer(tracing.Config{Exporter: spans, Spans: 1 << 30})
-			tracer.Settle(tracing.Home{
+			traces := tracer.NewTracer(tracer.Config{Exporter: spans, Spans: 1 << 30})
+			traces.Settle(tracer.Home{
 				ID: testMemberID, Trails: tracing.NewTrails(0), Leader: func() uint64 { return testMemberID },
-				Members: func() []tracing.Fellow { return nil },
+				Members: func() []tracer.Fellow { return nil },
 			})
-			go func() { _ = tracer.Run(t.Context()) }()
+			go func() { _ = traces.Run(t.Context()) }()
 			s := newServer(t, func(c *Config, _ *transport.ListenConfig) {
-				c.Tracer, c.Transport = tracer, TransportNative
+				c.Tracer, c.Transport = traces, TransportNative
 				if route == "grpc-go" {
 					c.Transport = TransportGRPC
 				}

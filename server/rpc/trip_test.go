@@ -20,6 +20,7 @@ import (
 	"sluice/server/rpc/calltrace"
 	"sluice/server/rpc/lockpb"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // exporter takes no spans, but the tracer samples for it.
@@ -33,16 +34,16 @@ type told struct {
 	*testServer
 	conn   *grpc.ClientConn
 	client string // its address
-	tracer *tracing.Tracer
+	tracer *tracer.Tracer
 	ended  chan error
 }
 
-func serveTold(t *testing.T, cfg tracing.Config) *told {
+func serveTold(t *testing.T, cfg tracer.Config) *told {
 	cfg.Name = "m1"
-	s := &told{tracer: tracing.NewTracer(cfg), ended: make(chan error, 1)}
-	s.tracer.Settle(tracing.Home{
+	s := &told{tracer: tracer.NewTracer(cfg), ended: make(chan error, 1)}
+	s.tracer.Settle(tracer.Home{
 		ID: testMemberID, Trails: tracing.NewTrails(0), Leader: func() uint64 { return testMemberID },
-		Members: func() []tracing.Fellow { return nil },
+		Members: func() []tracer.Fellow { return nil },
 	})
 	go func() { s.ended <- s.tracer.Run(context.Background()) }()
 	s.testServer = newServer(t, func(c *Config, _ *transport.ListenConfig) { c.Tracer = s.tracer })
@@ -65,14 +66,14 @@ func serveTold(t *testing.T, cfg tracing.Config) *told {
 }
 
 // records ends the tracer and returns what it has told, the oldest first.
-func (s *told) records(t *testing.T) (list []tracing.Record) {
+func (s *told) records(t *testing.T) (list []tracer.Record) {
 	t.Helper()
 	s.tracer.Close()
 	if err := <-s.ended; !errors.Is(err, mailbox.ErrClosed) {
 		t.Fatal(err)
 	}
 	for _, r := range s.tracer.Slow() {
-		list = append([]tracing.Record{r}, list...)
+		list = append([]tracer.Record{r}, list...)
 	}
 	return list
 }
@@ -80,7 +81,7 @@ func (s *told) records(t *testing.T) (list []tracing.Record) {
 // Every unary call, hot or generated, and a range stream has a trip that says who asked for what, how it ended and
 // which entry and revision it is about. Of a lock, only the steps can be slow.
 func TestTripsOfCalls(t *testing.T) {
-	s := serveTold(t, tracing.Config{Slow: time.Nanosecond})
+	s := serveTold(t, tracer.Config{Slow: time.Nanosecond})
 	kv, ctx := pb.NewKVClient(s.conn), t.Context()
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
 	named := metadata.AppendToOutgoingContext(ctx, calltrace.Traceparent, "00-"+trace+"-00f067aa0ba902b7-00")
@@ -158,7 +159,7 @@ func TestTripsOfCalls(t *testing.T) {
 // A proposal has the client's sampling decision, and the call's own span.
 func TestProposalsCarryTheirContext(t *testing.T) {
 	parent := [8]byte{0x00, 0xf0, 0x67, 0xaa, 0x0b, 0xa9, 0x02, 0xb7}
-	s := serveTold(t, tracing.Config{Exporter: exporter{}, Spans: 1000})
+	s := serveTold(t, tracer.Config{Exporter: exporter{}, Spans: 1000})
 	kv, leases := pb.NewKVClient(s.conn), pb.NewLeaseClient(s.conn)
 	for _, c := range []struct {
 		header  string

@@ -10,6 +10,7 @@ import (
 
 	"sluice/stages/wire"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // stamped is a cluster whose members record, with a clock that stands still until it is set.
@@ -207,7 +208,7 @@ func TestWaitForTheDurableCommitOfAMembershipChangeCountsAsTheLeadersSync(t *tes
 	s.at(1300)
 	s.leader.stalled = false
 	s.run()
-	if got := trails.Proposal(term, index); got.Commit.Out != 1300*ms || got.Persist.Sync != 299*time.Millisecond {
+	if got := tracer.Proposal(trails, term, index); got.Commit.Out != 1300*ms || got.Persist.Sync != 299*time.Millisecond {
 		t.Errorf("commit %+v, persist %+v; want a sync of 299 ms that ends with the commit", got.Commit, got.Persist)
 	}
 }

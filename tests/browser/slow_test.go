@@ -11,15 +11,15 @@ import (
 
 	"sluice/server/features/diagnosis/statuspage"
 	"sluice/server/report"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // records are the verdicts on requests that four different faults have made slow.
-func records(at time.Time) []tracing.Record {
+func records(at time.Time) []tracer.Record {
 	const ms = time.Millisecond
-	record := func(ago time.Duration, method, blame, where string, parts ...tracing.Part) tracing.Record {
-		r := tracing.Record{
+	record := func(ago time.Duration, method, blame, where string, parts ...tracer.Part) tracer.Record {
+		r := tracer.Record{
 			At: at.Add(-ago), Method: "/etcdserverpb.KV/" + method, Member: "m2", Client: "10.0.0.7:50112", Code: "OK",
 			Trace: "0af7651916cd43dd8448eb211c80319c", Term: 3, Index: 48211, Revision: 40112, Bytes: 412,
 			Blame: blame, Where: where,
@@ -31,11 +31,11 @@ func records(at time.Time) []tracing.Record {
 		}
 		return r
 	}
-	part := func(name string, took time.Duration) tracing.Part { return tracing.Part{Name: name, Took: took} }
-	return []tracing.Record{
-		record(time.Second, "Put", "fsync", "m1", part("receive", ms/5), tracing.Part{Name: "queue", Took: ms, Depth: 12},
+	part := func(name string, took time.Duration) tracer.Part { return tracer.Part{Name: name, Took: took} }
+	return []tracer.Record{
+		record(time.Second, "Put", "fsync", "m1", part("receive", ms/5), tracer.Part{Name: "queue", Took: ms, Depth: 12},
 			part("propose", ms/4), part("forward", 2*ms), part("replicate", ms/2), part("write", ms/3),
-			tracing.Part{Name: "fsync", Took: 203 * ms, Count: 14}, part("commit", ms), part("apply", ms/2), part("reply", ms/5)),
+			tracer.Part{Name: "fsync", Took: 203 * ms, Count: 14}, part("commit", ms), part("apply", ms/2), part("reply", ms/5)),
 		record(4*time.Second, "Txn", "network", "m3", part("receive", ms/5), part("queue", ms), part("forward", 2*ms),
 			part("fsync", 4*ms), part("quorum", 210*ms), part("apply", ms), part("reply", ms/5)),
 		record(9*time.Second, "Put", "apply", "m2", part("queue", ms), part("fsync", 5*ms), part("quorum", 3*ms),

@@ -20,7 +20,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/bench/process"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // floodOrder is the environment variable that makes the test's program a flood: a flood as JSON.
@@ -203,7 +203,7 @@ func tellBlame(ctx context.Context, t *testing.T, d *process.Daemon) {
 }
 
 // slowOf are the newest records of a member's slow requests.
-func slowOf(t *testing.T, d *process.Daemon) []tracing.Record {
+func slowOf(t *testing.T, d *process.Daemon) []tracer.Record {
 	resp, err := d.HTTP().Get(d.Client + "/pipeline.json")
 	if err != nil {
 		t.Error(err)
@@ -213,7 +213,7 @@ func slowOf(t *testing.T, d *process.Daemon) []tracing.Record {
 	var page struct {
 		Members []struct {
 			Figures struct {
-				Slow []tracing.Record `json:"slow"`
+				Slow []tracer.Record `json:"slow"`
 			} `json:"figures"`
 		} `json:"members"`
 	}

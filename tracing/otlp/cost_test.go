@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // marshalling is a collector's client that does what the real ones do up to their connection.
@@ -45,12 +46,12 @@ func BenchmarkSampledPut(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	x := tracing.NewTracer(tracing.Config{
+	x := tracer.NewTracer(tracer.Config{
 		Name: "m1", Address: "localhost", Port: 2379, Samples: 1_000_000, Spans: math.MaxInt, Mailbox: b.N,
 		Buffer: e.Buffer(), QueueBytes: 1 << 40,
 	})
-	x.Settle(tracing.Home{
-		ID: 1, Trails: trails, Leader: func() uint64 { return 1 }, Members: func() []tracing.Fellow { return nil },
+	x.Settle(tracer.Home{
+		ID: 1, Trails: trails, Leader: func() uint64 { return 1 }, Members: func() []tracer.Fellow { return nil },
 	})
 	b.ReportAllocs()
 	b.ResetTimer()

@@ -17,6 +17,7 @@ import (
 	"sluice/tracing"
 	"sluice/tracing/internal/export"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 const (
@@ -66,7 +67,7 @@ type Exporter struct {
 	cancel atomic.Pointer[context.CancelFunc] // ends what Run is waiting for; set by Run
 }
 
-var _ tracing.Exporter = (*Exporter)(nil)
+var _ tracer.Exporter = (*Exporter)(nil)
 
 // New makes an Exporter; the collector is not dialled before Run.
 func New(cfg Config) (*Exporter, error) { return newExporter(cfg, nil) }
@@ -118,7 +119,7 @@ func (e *Exporter) Collector() (address string, secure bool) { return e.to.addre
 func (e *Exporter) Mailbox() mailbox.Metered { return e.queue.Mailbox() }
 
 // Buffer returns the exporter's queue for tracing.Config. The Tracer's limits then apply instead of Config.Queue.
-func (e *Exporter) Buffer() tracing.SpanBuffer { return e.queue }
+func (e *Exporter) Buffer() tracer.SpanBuffer { return e.queue }
 
 // Room says whether spans would be taken now.
 func (e *Exporter) Room() bool { return e.fits(1) }

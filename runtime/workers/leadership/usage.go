@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // coresMin is what a member is taken to get on a machine without idle cores, unless it has a lower limit.
@@ -26,7 +26,7 @@ type Usage struct {
 
 // ProcessCPU returns a function that reads the CPU times of this process and its machine. It leaves the traffic at 0.
 func ProcessCPU() func() Usage {
-	meter := tracing.NewCPUMeter()
+	meter := tracer.NewCPUMeter()
 	return func() Usage {
 		cpu := meter.Read()
 		cores := float64(min(cpu.Procs, goruntime.NumCPU()))

@@ -15,6 +15,7 @@ import (
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // Revocation is one message to the Revoker: leases to revoke, or checkpoints to record.
@@ -32,7 +33,7 @@ type RevokerConfig struct {
 		SubmitAs(ctx context.Context, term uint64, r *wire.Request) error
 	}
 	Fence  *fence.Fence
-	Tracer *tracing.Tracer // optional
+	Tracer *tracer.Tracer // optional
 	Clock  func() int64
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/meter"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // endedLogInterval is the shortest time between two log lines with the same reason.
@@ -20,13 +20,13 @@ const endedLogInterval = 10 * time.Second
 type endings struct {
 	count  *prometheus.CounterVec
 	log    *zap.Logger
-	tracer *tracing.Tracer
+	tracer *tracer.Tracer
 
 	mu       sync.Mutex
 	loggedAt map[string]time.Time // by reason
 }
 
-func newEndings(registry prometheus.Registerer, log *zap.Logger, tracer *tracing.Tracer) *endings {
+func newEndings(registry prometheus.Registerer, log *zap.Logger, tracer *tracer.Tracer) *endings {
 	count := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "sluice_connections_ended_total", Help: "Client connections that the native transport has ended.",
 	}, []string{"reason"})

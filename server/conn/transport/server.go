@@ -28,7 +28,7 @@ import (
 	"sluice/server/conn/drain"
 	"sluice/server/h2"
 	"sluice/stages/courtesy"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // Config describes the services and the limits of their connections. It has no defaults.
@@ -42,7 +42,7 @@ type Config struct {
 	// Refused is also told of them, by the native transport only. It may be nil.
 	Refused func(ctx context.Context, method string, err error)
 	// Tracer counts the other attempts that reach no handler. It may be nil.
-	Tracer *tracing.Tracer
+	Tracer *tracer.Tracer
 	// Handshake is told the result of each TLS handshake, unless it resumes a session. It may be nil.
 	Handshake func(*clientconn.Conn, error)
 

@@ -8,20 +8,20 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/internal/calls"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 type requestKey struct{}
 
 // request is the state of a JSON request. Only its handler's goroutine changes it.
 type request struct {
-	tracer    *tracing.Tracer
+	tracer    *tracer.Tracer
 	reason    calls.Reason
 	forwarded bool // it has become a gRPC call
 }
 
 // Gateway counts the requests to the JSON API that make no call through GatewayConn.
-func Gateway(tracer *tracing.Tracer, next http.Handler) http.Handler {
+func Gateway(tracer *tracer.Tracer, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, "/v3") || r.Method == http.MethodOptions {
 			next.ServeHTTP(w, r)

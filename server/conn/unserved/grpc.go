@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"sluice/internal/calls"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // Invalid counts a call that a transport has ended with err, unless the client has stopped waiting.
-func Invalid(tracer *tracing.Tracer, err error) {
+func Invalid(tracer *tracer.Tracer, err error) {
 	s := status.Convert(err)
 	if s.Code() != codes.Canceled && s.Code() != codes.DeadlineExceeded && s.Code() != codes.Unavailable {
 		tracer.CountUnserved(cmp.Or(calls.ReasonOf(s.Message()), calls.Malformed))
@@ -26,12 +26,12 @@ func Invalid(tracer *tracing.Tracer, err error) {
 
 // GRPC counts the calls that one grpc-go server rejects. The server must use both Tap and Registrar.
 type GRPC struct {
-	tracer  *tracing.Tracer
+	tracer  *tracer.Tracer
 	methods map[string]bool // complete before the server starts
 }
 
 // NewGRPC returns a counter. tracer may be nil.
-func NewGRPC(tracer *tracing.Tracer) *GRPC { return &GRPC{tracer, map[string]bool{}} }
+func NewGRPC(tracer *tracer.Tracer) *GRPC { return &GRPC{tracer, map[string]bool{}} }
 
 // Tap counts the calls of unknown methods.
 func (g *GRPC) Tap(ctx context.Context, info *tap.Info) (context.Context, error) {

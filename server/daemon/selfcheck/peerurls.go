@@ -1,5 +1,5 @@
 // Package selfcheck has the checks with which a member finds faults in its own configuration and optional features.
-// Package findings turns their results into text, and the alerts read the same results as metrics.
+// They become conditions, and the alerts read the same results as metrics.
 package selfcheck
 
 import (

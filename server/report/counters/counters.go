@@ -7,8 +7,8 @@ import (
 
 	"sluice/internal/calls"
 	"sluice/internal/steps"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // Counters describe a member, either since its start or over an interval. The fields with JSON keys are a peer
@@ -21,7 +21,7 @@ type Counters struct {
 	Mailboxes map[string]Mailbox             `json:"mailboxes"`
 	Stages    map[string]metrics.StageCounts `json:"stages"`
 	Gates     map[string]Gate                `json:"gates"` // only those that have held or refused anything
-	CPU       tracing.CPU                    `json:"cpu"`
+	CPU       tracer.CPU                     `json:"cpu"`
 	Blame     map[string]float64             `json:"blame,omitempty"` // the requests' seconds, by "VERDICT MEMBER"
 	Paused    metrics.Timing                 `json:"paused,omitzero"`
 	Behind    float64                        `json:"behind_s,omitempty"` // time during which a watcher was not up to date
@@ -104,8 +104,8 @@ func (g Gate) Add(o Gate, sign float64) Gate {
 	return Gate{number(g.Held, o.Held), number(g.Closed, o.Closed), number(g.Wait, o.Wait), number(g.Refused, o.Refused)}
 }
 
-func addCPU(a, b tracing.CPU, sign time.Duration) tracing.CPU {
-	return tracing.CPU{
+func addCPU(a, b tracer.CPU, sign time.Duration) tracer.CPU {
+	return tracer.CPU{
 		Wall: a.Wall + sign*b.Wall, Used: a.Used + sign*b.Used, RunQueue: a.RunQueue + sign*b.RunQueue,
 		Scheduler: a.Scheduler + sign*b.Scheduler, Throttled: a.Throttled + sign*b.Throttled,
 		GC: a.GC + sign*b.GC, GCStall: a.GCStall + sign*b.GCStall, Procs: max(a.Procs, b.Procs),

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"sluice/internal/steps"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // readingsMax covers a minute of readings, and the time that a member can be late to ask for it.
@@ -21,8 +21,8 @@ var lockMethods = []string{"Lock", "Unlock", "Campaign", "Proclaim", "Leader", "
 type Ring struct {
 	// Fixed at NewRing.
 	metrics *metrics.Metrics
-	tracer  *tracing.Tracer // may be nil
-	cpu     *tracing.CPUMeter
+	tracer  *tracer.Tracer // may be nil
+	cpu     *tracer.CPUMeter
 	uptime  func() time.Duration
 
 	mu          sync.Mutex  // guards the fields below: Sample writes, requests read
@@ -33,8 +33,8 @@ type Ring struct {
 }
 
 // NewRing returns a ring with a first reading, because calls can fail before the first Sample.
-func NewRing(m *metrics.Metrics, tracer *tracing.Tracer, uptime func() time.Duration) *Ring {
-	r := &Ring{metrics: m, tracer: tracer, cpu: tracing.NewCPUMeter(), uptime: uptime}
+func NewRing(m *metrics.Metrics, t *tracer.Tracer, uptime func() time.Duration) *Ring {
+	r := &Ring{metrics: m, tracer: t, cpu: tracer.NewCPUMeter(), uptime: uptime}
 	r.readings = []*Counters{r.read(r.cpu.Read())}
 	return r
 }
@@ -68,7 +68,7 @@ func (r *Ring) SettingsChanged() {
 
 func (r *Ring) newest() *Counters { return r.readings[len(r.readings)-1] }
 
-func (r *Ring) add(cpu tracing.CPU) {
+func (r *Ring) add(cpu tracer.CPU) {
 	r.readings = append(slices.Delete(r.readings, 0, max(len(r.readings)+1-readingsMax, 0)), r.read(cpu))
 }
 
@@ -133,7 +133,7 @@ func (w Window) UnderLoad() *Counters {
 	return underLoad(w.readings)
 }
 
-func (r *Ring) read(cpu tracing.CPU) *Counters {
+func (r *Ring) read(cpu tracer.CPU) *Counters {
 	m, record := r.metrics, r.tracer.Calls()
 	c := &Counters{
 		Seconds: r.uptime().Seconds(), CPU: cpu, Behind: r.behind, Lag: r.lag, Calls: record.Record,

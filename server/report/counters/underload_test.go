@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"sluice/internal/pacer"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 func TestQuietSecondsDoNotDiluteABurst(t *testing.T) {
@@ -47,7 +47,7 @@ func TestSecondCountsAsFeltOrCrowdedOnlyIfThatIsClear(t *testing.T) {
 		return &Counters{Writes: metrics.Timing{Count: n, Seconds: seconds}, Blame: map[string]float64{"fsync m1": seconds}}
 	}
 	cpu := func(used, runQueue time.Duration) *Counters {
-		return &Counters{CPU: tracing.CPU{Wall: time.Second, Used: used, RunQueue: runQueue}}
+		return &Counters{CPU: tracer.CPU{Wall: time.Second, Used: used, RunQueue: runQueue}}
 	}
 	for name, c := range map[string]struct {
 		second        *Counters

@@ -24,6 +24,7 @@ import (
 	"sluice/server/conn/clientconn"
 	"sluice/server/h2"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // The W3C headers in which a client names the trace of its call.
@@ -37,7 +38,7 @@ const joinedMax = 256
 
 // Begin starts the trip of a unary call that needs no Call, because its handler passes the trip on by itself. It
 // returns how long ago the transport first held the request back, or 0.
-func Begin(ctx context.Context, tracer *tracing.Tracer, method string, trip *tracing.Trip) (held time.Duration) {
+func Begin(ctx context.Context, tracer *tracer.Tracer, method string, trip *tracing.Trip) (held time.Duration) {
 	now := tracing.Clock()
 	trip.Method, trip.Arrived = method, now
 	h2.RecordWaits(ctx, trip)
@@ -52,7 +53,7 @@ func Begin(ctx context.Context, tracer *tracing.Tracer, method string, trip *tra
 }
 
 // End hands a trip to the tracer. err is nil or a gRPC status, and bytes is the size of request and response.
-func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err error, bytes int) {
+func End(ctx context.Context, tracer *tracer.Tracer, trip *tracing.Trip, err error, bytes int) {
 	trip.Ended, trip.Code, trip.Bytes = tracing.Clock(), uint32(status.Code(err)), int64(bytes)
 	if err != nil {
 		trip.Error = status.Convert(err).Message()
@@ -71,7 +72,7 @@ func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err er
 // Refused returns a function that traces a call which the transport refuses, such as an oversized one. It leaves out a
 // call that has waited at a gate, because the transport reports that as unserved too. A diverted call is only counted,
 // because most clients send it to another member.
-func Refused(tracer *tracing.Tracer) func(ctx context.Context, method string, err error) {
+func Refused(tracer *tracer.Tracer) func(ctx context.Context, method string, err error) {
 	return func(ctx context.Context, method string, err error) {
 		if status.Code(err) == codes.Unavailable {
 			tracer.CountUnserved(calls.Diverted)
@@ -89,7 +90,7 @@ func Refused(tracer *tracing.Tracer) func(ctx context.Context, method string, er
 // Call is the context of a traced call or step. Its steps must run on one goroutine.
 type Call struct {
 	context.Context
-	tracer  *tracing.Tracer
+	tracer  *tracer.Tracer
 	trip    tracing.Trip
 	request proto.Message // of a unary call
 	Held    time.Duration // of a unary call: the result of Begin
@@ -102,7 +103,7 @@ type Call struct {
 }
 
 // Unary starts a unary call. It returns ctx and a nil Call if tracer is nil.
-func Unary(ctx context.Context, tracer *tracing.Tracer, method string, request proto.Message) (context.Context, *Call) {
+func Unary(ctx context.Context, tracer *tracer.Tracer, method string, request proto.Message) (context.Context, *Call) {
 	if tracer == nil {
 		return ctx, nil
 	}
@@ -113,7 +114,7 @@ func Unary(ctx context.Context, tracer *tracing.Tracer, method string, request p
 }
 
 // Long starts a long call. It returns ctx and a nil Call if tracer is nil.
-func Long(ctx context.Context, tracer *tracing.Tracer, method string) (context.Context, *Call) {
+func Long(ctx context.Context, tracer *tracer.Tracer, method string) (context.Context, *Call) {
 	if tracer == nil {
 		return ctx, nil
 	}

@@ -14,22 +14,23 @@ import (
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 const method = "/service/Method"
 
 // recorder is a tracer and the spans that it has exported.
 type recorder struct {
-	*tracing.Tracer
+	*tracer.Tracer
 	spans []tracing.Span
 }
 
 func newRecorder(slow time.Duration) *recorder {
 	r := new(recorder)
-	r.Tracer = tracing.NewTracer(tracing.Config{Exporter: r, Spans: 1 << 30, Slow: slow})
-	r.Settle(tracing.Home{
+	r.Tracer = tracer.NewTracer(tracer.Config{Exporter: r, Spans: 1 << 30, Slow: slow})
+	r.Settle(tracer.Home{
 		ID: 1, Trails: tracing.NewTrails(0), Leader: func() uint64 { return 1 },
-		Members: func() []tracing.Fellow { return nil },
+		Members: func() []tracer.Fellow { return nil },
 	})
 	return r
 }

@@ -1,8 +1,8 @@
 // Package trials keeps what the diagnostic tools saw in blind trials, with the right answers. Three tests replay them:
 //
 //   - bench/diagnoses scores the advice.
-//   - server/features/diagnosis/rules and tracing compare each answer with their testdata/answers.txt. After a change
-//     to a rule, run them with -rewrite and review the difference.
+//   - server/features/diagnosis/rules and tracing/tracer compare each answer with their testdata/answers.txt. After a
+//     change to a rule, run them with -rewrite and review the difference.
 //
 // A rule that changes no answer here needs a test that states its reason. The right answers come from the generator,
 // and are model-labelled for its incidents.

@@ -25,6 +25,7 @@ import (
 	"sluice/tests/testkit/wait"
 	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // fakeCluster is three members in virtual time, with real counters and rules. Each serves ten writes a second.
@@ -110,7 +111,7 @@ func (m *fakeMember) start() {
 	}
 	events, clients, run := new(event.Log), loads.NewTracker(), &fakeRun{history: h, metrics: metrics.New(false)}
 	events.Add(event.New(event.Start, "{member} started Sluice."))
-	tracer := tracing.NewTracer(tracing.Config{})
+	tracer := tracer.NewTracer(tracer.Config{})
 	run.page = statuspage.New(statuspage.Config{
 		Metrics: run.metrics, Self: m.id, Members: m.known, Standing: func() (uint64, uint64) { return 1, 2 },
 		State: func() *report.Figures { return new(report.Figures) }, Ask: call("figures"),
@@ -162,7 +163,7 @@ func (m *fakeMember) awaitThaw() {
 }
 
 // serve makes the calls, in the middle of each second.
-func (m *fakeMember) serve(ctx context.Context, tracer *tracing.Tracer, clients *loads.Tracker) {
+func (m *fakeMember) serve(ctx context.Context, tracer *tracer.Tracer, clients *loads.Tracker) {
 	batch := loads.Source{Client: calls.Client{User: "batch", Host: "h"}, Key: []byte("/secret/key")}
 	for sleep.For(ctx, time.Until(time.Now().Add(time.Second/2).Truncate(time.Second).Add(time.Second/2))) {
 		m.awaitThaw()

@@ -13,8 +13,8 @@ import (
 	"sluice/internal/steps"
 	"sluice/server/report"
 	"sluice/server/report/counters"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // The JSON keys of this file's types are stored, and are a peer protocol.
@@ -97,7 +97,7 @@ type Detail struct {
 	Members     []MemberMinute        `json:"members"`
 	MeanRequest *steps.Request        `json:"mean_request,omitempty"`
 	Top         loads.Report          `json:"top"`
-	Slowest     []tracing.Record      `json:"slowest,omitempty"`
+	Slowest     []tracer.Record       `json:"slowest,omitempty"`
 }
 
 // MemberMinute is one member's part of a minute.

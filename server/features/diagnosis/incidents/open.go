@@ -17,8 +17,8 @@ import (
 	"sluice/server/features/diagnosis/statuspage"
 	"sluice/server/report"
 	"sluice/server/report/counters"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 const (
@@ -39,7 +39,7 @@ type openMinute struct {
 	harms    []report.Trouble
 	judged   *look // which has found the harms; nil without any
 	findings []condition.Condition
-	slowest  []tracing.Record
+	slowest  []tracer.Record
 	events   []event.Event
 	saved    bool // it has been stored early, in case of a crash
 }

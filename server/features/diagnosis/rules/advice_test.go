@@ -11,8 +11,8 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/report"
 	"sluice/server/report/counters"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // healthy returns three members with default settings. In 10 s the leader, m1, has served 100,000 writes of 2 ms.
@@ -22,7 +22,7 @@ func healthy() []Member {
 		m := Member{Name: name, Settings: map[string]string{}, Meters: &counters.Counters{
 			Seconds: 10, Gates: map[string]counters.Gate{}, Mailboxes: map[string]counters.Mailbox{"persist": {Timing: metrics.Timing{Count: 10_000}}},
 			Stages: map[string]metrics.StageCounts{"persist": {Disk: metrics.Timing{Count: 10_000, Seconds: 2}, Items: 100_000, Bytes: 30e6}},
-			CPU:    tracing.CPU{Wall: 10 * time.Second, Used: 5 * time.Second, Procs: 4},
+			CPU:    tracer.CPU{Wall: 10 * time.Second, Used: 5 * time.Second, Procs: 4},
 		}}
 		for s := range settings.All() {
 			if s.Tunable && s.Type.Numeric() {

@@ -9,7 +9,7 @@ import (
 	"sluice/internal/cause"
 	"sluice/internal/loads"
 	"sluice/internal/text"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // cpuUse is what a lack of CPU time comes from.
@@ -31,9 +31,9 @@ func (c *cluster) useOf(s suspect) cpuUse {
 	heavy := w.Seconds >= coreShareMin*max(w.First-w.Age, endedAfter) || 2*working >= s.weight ||
 		s.slow.Count > 0 && 2*w.Seconds >= w.Count*s.slow.Longest()
 	switch {
-	case m.CrowdedOut() || s.verdicts.leading()[0] == tracing.VerdictThrottled:
+	case m.CrowdedOut() || s.verdicts.leading()[0] == tracer.VerdictThrottled:
 		return anyWork
-	case s.verdicts[tracing.VerdictPassword] >= max(significant*s.weight, working):
+	case s.verdicts[tracer.VerdictPassword] >= max(significant*s.weight, working):
 		return hashing
 	case expensive && heavy:
 		return expensiveCalls
@@ -65,9 +65,9 @@ func (c *cluster) describeCPU(d *diagnosis, s suspect, m Member) {
 		d.cure = "Split that client's ranges and transactions, or let it send fewer."
 		d.client, d.prefix = describeClient(worker.Work), worker.Work.Prefix
 		limitReader(d, worker.Work)
-	case verdict == tracing.VerdictThrottled:
+	case verdict == tracer.VerdictThrottled:
 		state, d.cure = "throttled by its cgroup", "Raise the container's CPU limit."
-	case verdict == tracing.VerdictGC:
+	case verdict == tracer.VerdictGC:
 		state, d.cure = "held up by garbage collection", "Add cores, or raise GOGC or GOMEMLIMIT."
 	case share < starved && m.Meters.Busy(stage) >= saturated:
 		d.cure = "Use faster cores, or send less work."

@@ -15,7 +15,7 @@ import (
 	"sluice/server/features/diagnosis/rules"
 	"sluice/server/features/diagnosis/top"
 	"sluice/server/report"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 // eventsShown bounds the events in a terminal.
@@ -159,7 +159,7 @@ func pastStagesTable(m *incidents.Minute) string {
 	return text.Table(rows)
 }
 
-func slowestText(records []tracing.Record) (out string) {
+func slowestText(records []tracer.Record) (out string) {
 	for _, r := range records {
 		var parts []string
 		for _, p := range r.Parts {

@@ -12,7 +12,7 @@ import (
 	"sluice/server/report/counters"
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
-	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 func TestGrowthIsForecastWithoutAnOpenPage(t *testing.T) {
@@ -66,7 +66,7 @@ func TestCallsThatAreNotCountedAreMentioned(t *testing.T) {
 		"etcd": {{ID: 1, Name: "m1"}, {ID: 2, Name: "etcd", Version: "etcd-3.7.3"}},
 	} {
 		p := fake(func(c *Config) {
-			c.Tracer = tracing.NewTracer(tracing.Config{})
+			c.Tracer = tracer.NewTracer(tracer.Config{})
 			c.Members = func() []Known { return members }
 			c.Ask = func(context.Context, uint64, []byte) ([]byte, error) { return nil, ErrForeign }
 		})

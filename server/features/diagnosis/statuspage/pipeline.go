@@ -21,8 +21,8 @@ import (
 	"sluice/server/features/diagnosis/rules"
 	"sluice/server/report"
 	"sluice/server/report/counters"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // ErrForeign is returned by Config.Ask for a member that is none of Sluice's.
@@ -70,7 +70,7 @@ type Config struct {
 	// Conditions has those of the member's components.
 	Conditions *condition.Set
 	// Tracer has the record of the clients' calls.
-	Tracer   *tracing.Tracer
+	Tracer   *tracer.Tracer
 	Database func() counters.Reading
 	Process  func() report.Process
 	Clients  *loads.Tracker

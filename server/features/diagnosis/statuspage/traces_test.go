@@ -10,6 +10,7 @@ import (
 	"sluice/tests/testkit/bubble"
 	"sluice/tests/testkit/wait"
 	"sluice/tracing"
+	"sluice/tracing/tracer"
 )
 
 type discardSpans struct{}
@@ -21,7 +22,7 @@ func TestNoTraceIsOfferedThatTheCollectorMayLack(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := fake(func(c *Config) {
 			c.Process = func() report.Process { return report.Process{Jaeger: "http://jaeger"} }
-			c.Tracer = tracing.NewTracer(tracing.Config{Slow: time.Millisecond, Exporter: discardSpans{}})
+			c.Tracer = tracer.NewTracer(tracer.Config{Slow: time.Millisecond, Exporter: discardSpans{}})
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup

@@ -9,8 +9,8 @@ import (
 	"sluice/internal/text"
 	"sluice/server/report"
 	"sluice/server/report/counters"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 const (
@@ -43,7 +43,7 @@ func (p *Pipeline) tuning(q Question, latest counters.Window) *report.Tuning {
 	if q.Began > 0 {
 		w, began = p.ring.Between(q.Began, q.Ended), q.Began
 	}
-	total, tracer := w.Total(), p.cfg.Tracer
+	total := w.Total()
 	t := &report.Tuning{
 		Instance: p.cfg.Instance, Settings: map[string]string{}, Ceilings: p.cfg.Ceilings, Process: p.cfg.Process(),
 		Totals: *w.End(), Recent: *w.UnderLoad(), Calls: &total.Calls, Acks: map[string]float64{},
@@ -58,13 +58,13 @@ func (p *Pipeline) tuning(q Question, latest counters.Window) *report.Tuning {
 	if up := p.uptime(); p.cfg.Restarted && up < began {
 		t.Restarted = up.Seconds()
 	}
-	if e := tracer.LastElection(); e.Age < began.Seconds() {
+	if e := p.cfg.Tracer.LastElection(); e.Age < began.Seconds() {
 		t.Election = e
 	}
-	for id, took := range tracer.FastestAcks() {
+	for id, took := range p.cfg.Tracer.FastestAcks() {
 		t.Acks[text.Hex(id)] = time.Duration(took).Seconds()
 	}
-	for _, trace := range tracer.SlowestTraces() {
+	for _, trace := range p.cfg.Tracer.SlowestTraces() {
 		if p.exported(time.Duration(trace.Age * float64(time.Second))) {
 			t.Traces = append(t.Traces, trace)
 		}
@@ -77,14 +77,14 @@ func (p *Pipeline) tuning(q Question, latest counters.Window) *report.Tuning {
 		}
 	}
 	if q.Began > 0 {
-		outside := func(r tracing.Record) bool {
+		outside := func(r tracer.Record) bool {
 			age := p.cfg.Now().Sub(r.At.Add(r.Took))
 			return age > q.Began || age < q.Ended
 		}
 		t.Minute = &report.Minute{
 			Run: p.started.UnixMilli(), Whole: w.Whole, Counters: *total, Load: total.Load, Latencies: total.Latencies,
 			Rates:   p.cfg.Clients.Report(q.Began, q.Ended).Trim(minuteRowsMax),
-			Slowest: p.linked(Slowest(slices.DeleteFunc(tracer.Slow(), outside))),
+			Slowest: p.linked(Slowest(slices.DeleteFunc(p.cfg.Tracer.Slow(), outside))),
 			Events:  p.cfg.Events.Recent(q.Began + eventMargin),
 		}
 	}
@@ -92,11 +92,11 @@ func (p *Pipeline) tuning(q Question, latest counters.Window) *report.Tuning {
 }
 
 // Slowest returns up to SlowestMax different requests, the slowest first. It reorders records.
-func Slowest(records []tracing.Record) []tracing.Record {
-	slices.SortFunc(records, func(a, b tracing.Record) int {
+func Slowest(records []tracer.Record) []tracer.Record {
+	slices.SortFunc(records, func(a, b tracer.Record) int {
 		return cmp.Or(cmp.Compare(b.Took, a.Took), a.At.Compare(b.At))
 	})
-	records = slices.CompactFunc(records, func(a, b tracing.Record) bool { return a.Took == b.Took && a.At.Equal(b.At) })
+	records = slices.CompactFunc(records, func(a, b tracer.Record) bool { return a.Took == b.Took && a.At.Equal(b.At) })
 	return records[:min(len(records), SlowestMax)]
 }
 
@@ -109,7 +109,7 @@ func (p *Pipeline) exported(age time.Duration) bool {
 }
 
 // linked adds the addresses of their traces to records, if Jaeger has them and its page is known.
-func (p *Pipeline) linked(records []tracing.Record) []tracing.Record {
+func (p *Pipeline) linked(records []tracer.Record) []tracer.Record {
 	for i, r := range records {
 		if r.Trace != "" && p.exported(p.cfg.Now().Sub(r.At)) {
 			records[i].URL = p.cfg.Process().TraceURL(r.Trace)

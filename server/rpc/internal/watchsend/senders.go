@@ -19,8 +19,8 @@ import (
 	"sluice/stages/apply/auth"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
-	"sluice/tracing"
 	"sluice/tracing/metrics"
+	"sluice/tracing/tracer"
 )
 
 // Config configures Senders. All fields but Recheck are required.
@@ -37,7 +37,7 @@ type Config struct {
 	Recheck bool
 	Buffers mem.BufferPool
 	Metrics *metrics.Metrics
-	Tracer  *tracing.Tracer // counts the watchers that end with an error; may be nil
+	Tracer  *tracer.Tracer // counts the watchers that end with an error; may be nil
 	Loads   *loads.Tracker
 	Logger  *zap.Logger
 	Now     func() time.Time
