@@ -30,6 +30,8 @@ type Ring struct {
 	behind, lag float64     // see Counters
 	leaders     float64     // changes of the leader up to the newest reading
 	changed     float64     // the Seconds of the last reading before the present leader and settings
+	// startup is what had waited for a leader when the member first had one. It is nil until then.
+	startup *Gate
 }
 
 // NewRing returns a ring with a first reading, because calls can fail before the first Sample.
@@ -159,6 +161,7 @@ func (r *Ring) read(cpu tracer.CPU) *Counters {
 	for name, g := range m.Gates() {
 		count(name, Gate{Held: float64(g.Held), Closed: g.Closed.Seconds(), Wait: g.Wait.Seconds()})
 	}
+	r.omitStartup(c.Gates)
 	for name, n := range m.Refusals() {
 		count(name, Gate{Refused: float64(n)})
 	}
@@ -180,4 +183,18 @@ func (r *Ring) read(cpu tracer.CPU) *Counters {
 		c.Stages[stage.Name()] = stage.Read()
 	}
 	return c
+}
+
+// omitStartup takes out the wait for the member's first leader, in which its own first proposal always takes part.
+// Clients' calls that waited with it are still in the record of slow calls.
+func (r *Ring) omitStartup(gates map[string]Gate) {
+	const name = "no-leader"
+	waited := gates[name]
+	delete(gates, name)
+	switch {
+	case r.startup != nil && waited != *r.startup:
+		gates[name] = waited.Add(*r.startup, -1)
+	case r.startup == nil && metrics.Value(r.metrics.LeaderChanges) > 0:
+		r.startup = &waited
+	}
 }

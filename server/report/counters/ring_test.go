@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/mailbox"
 	"sluice/tracing/metrics"
 )
 
@@ -70,5 +71,20 @@ func TestNewLeaderOrSettingRestartsOnlyTheJudgedPart(t *testing.T) {
 		if w := r.Latest(); w.UnderLoad().Seconds != 5 || w.Total().Seconds != 25 {
 			t.Errorf("%s: %v s are judged of %v s", name, w.UnderLoad().Seconds, w.Total().Seconds)
 		}
+	}
+}
+
+func TestTheWaitForTheFirstLeaderIsNotCounted(t *testing.T) {
+	r := newTestRing()
+	var gate mailbox.GateStats
+	r.metrics.AddGate("no-leader", func() mailbox.GateStats { return gate })
+	elect := func(after time.Duration) float64 {
+		gate.Held, gate.Wait = gate.Held+1, gate.Wait+after
+		r.metrics.LeaderChanges.Inc()
+		r.run(2)
+		return r.Latest().UnderLoad().Gates["no-leader"].Wait
+	}
+	if first, second := elect(time.Second), elect(3*time.Second); first != 0 || second != 3 {
+		t.Errorf("counted %v s before the first leader and %v s before the second, want 0 and 3", first, second)
 	}
 }
