@@ -501,7 +501,7 @@ func TestScrapeAsEtcd(t *testing.T) {
 	p.await("successfully notified init daemon")
 	p.get(http.DefaultClient, "POST", "/v3/kv/put", `{"key":"YQ==","value":"Yg=="}`)
 	_, text := p.get(http.DefaultClient, "GET", "/metrics", "")
-	golden, err := os.ReadFile("../../tracing/testdata/etcd-3.7.3-families.txt")
+	golden, err := os.ReadFile("../../tracing/tracer/testdata/etcd-3.7.3-families.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

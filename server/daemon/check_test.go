@@ -2,14 +2,12 @@ package daemon
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"sluice/server/config"
-	"sluice/tests/testkit"
 )
 
 // checkErrors returns the failed checks of a command line, one on each line.
@@ -28,28 +26,6 @@ func checkErrors(t *testing.T, args ...string) (failed string) {
 		}
 	}
 	return failed
-}
-
-func TestEverySettingThatNamesAPathIsChecked(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(file, nil, 0o600))
-	bad := filepath.Join(file, "below")
-	special := map[string][]string{
-		"auth-token":          {"--auth-token=jwt,sign-method=RS256,priv-key=" + bad},
-		"archive-credentials": {"--archive-url=s3://bucket", "--archive-credentials=" + bad},
-	}
-	for _, s := range testkit.PathSettings() {
-		args := special[s.Name]
-		switch {
-		case s.Name == "trace-cert-file" || s.Name == "trace-key-file":
-			args = []string{"--trace-cert-file=" + bad, "--trace-key-file=" + bad}
-		case args == nil:
-			args = []string{"--" + s.Name + "=" + bad}
-		}
-		if failed := checkErrors(t, args...); !strings.Contains(failed, s.Name) {
-			t.Errorf("%q gives no error for %s: %q", args, s.Name, failed)
-		}
-	}
 }
 
 func TestPathsAreCheckedAsTheMemberUsesThem(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/server/access/auditing"
 	"sluice/server/rpc/response"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
@@ -152,6 +153,7 @@ func (s *Server) serveFake(ss grpc.ServerStream) (ended chan error) {
 	ended = make(chan error, 1)
 	counted := &countedStream{
 		ServerStream: ss, ctx: ss.Context(), server: s, method: s.called("/etcdserverpb.Watch/Watch"),
+		audited: auditing.Off,
 	}
 	go func() { ended <- s.serveWatch(counted) }()
 	return ended

@@ -1,7 +1,8 @@
-// Package archive is the stage that copies a cluster's committed log and base snapshots to an object store.
+// Package archive is the worker that copies a cluster's committed log and base snapshots to an object store.
 //
 // Every member runs it, and one at a time uploads. Entries are read back from the WAL, so a backlog takes no memory,
-// and any member can take over from the end of the archive.
+// and any member can take over from the end of the archive. Package store repeats a failed request a few times. If it
+// still fails, the uploader repeats the whole job after a backoff.
 //
 //   - Owns: the name of the cluster's history, the ages of its bases, each member's retention, and the revision and
 //     time of the entries that are not yet archived.
