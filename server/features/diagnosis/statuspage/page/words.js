@@ -4,7 +4,7 @@
 const STAGES = [
   ["clients", "request latency"],
   ["propose", "admits and batches"], ["replicate", "runs Raft"],
-  ["peer", "sends to peers"], ["persist", "writes and syncs the WAL"],
+  ["peer", "sends to peers"], ["persist", "writes the log to disk"],
   ["apply", "updates the state"], ["watch", "notifies watchers"],
   ["expire", "expires leases"], ["backend", "writes the database"],
 ];
