@@ -138,10 +138,10 @@ func (b *spanBuilder) operation(r *request) [8]byte {
 		s.Scope = tracing.ScopeEtcd
 	}
 	if trip.Handed != 0 {
-		s.Events = append(s.Events, tracing.Event{trip.Handed + b.wall, "Send raft proposal"})
+		s.Events = append(s.Events, tracing.Event{At: trip.Handed + b.wall, Name: "Send raft proposal"})
 	}
 	if trip.Done != 0 {
-		s.Events = append(s.Events, tracing.Event{trip.Done + b.wall, "Receive raft result"})
+		s.Events = append(s.Events, tracing.Event{At: trip.Done + b.wall, Name: "Receive raft result"})
 	}
 	return s.ID
 }
