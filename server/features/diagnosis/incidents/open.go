@@ -26,6 +26,10 @@ const (
 	topRowsMax = 3
 	// findingsMax and troublesMax bound the findings and the troubles of a minute.
 	findingsMax, troublesMax = 8, 4
+	// faultRank is the rank of a look that has found a serious fault.
+	faultRank = 4
+	// aftermath is how long after such a look further harm is still the fault's: a call is counted only when it ends.
+	aftermath = 10 * time.Second
 )
 
 // openMinute is the minute in progress.
@@ -64,7 +68,7 @@ func (l *look) rank() int {
 	case slices.ContainsFunc(l.cluster.Findings, func(f condition.Condition) bool {
 		return f.Level == condition.Bad && f.Kind != condition.Slow && f.Kind != condition.FullMailbox
 	}):
-		return 4
+		return faultRank
 	case !a.AllClear() && !a.Unsure:
 		return 3
 	case !a.AllClear() && l.harm != 0:
@@ -84,7 +88,20 @@ func (l *look) explainsMore(earlier *look, rank, was int) bool {
 		return true
 	}
 	restarted := l.cluster.At.Sub(earlier.cluster.At).Seconds() > now.Seconds+now.Ended // by a new setting or leader
-	return now.AllClear() || now.Ended == 0 && !restarted
+	// Without slow calls, a look has little evidence. The first one of a load often finds only the CPUs busy.
+	revised := l.harm == 0 && now.Bottleneck != earlier.cluster.Advice.Bottleneck
+	return now.AllClear() || !restarted && (now.Ended == 0 || revised)
+}
+
+// keep chooses the look whose advice the minute gives.
+func (o *openMinute) keep(l *look) {
+	switch kept := o.kept; {
+	case kept != nil && kept.rank() == faultRank && l.rank() < faultRank &&
+		l.cluster.At.Sub(kept.cluster.At) < aftermath:
+		o.kept = &look{cluster: kept.cluster, keyed: kept.keyed, harm: l.harm}
+	case kept == nil || l.explainsMore(kept, l.rank(), kept.rank()):
+		o.kept = l
+	}
 }
 
 // addAccounts keeps the members' accounts in a report. ends says that they were asked for the whole minute.

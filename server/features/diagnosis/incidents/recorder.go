@@ -251,9 +251,7 @@ func (r *recorder) look(ctx context.Context, q statuspage.Question, witness bool
 	if witness {
 		r.noteFindings(slices.Concat(found, c.Notices))
 	}
-	if o.kept == nil || l.explainsMore(o.kept, l.rank(), o.kept.rank()) {
-		o.kept = l
-	}
+	o.keep(l)
 	return slices.ContainsFunc(faults, func(t report.Trouble) bool { return t.Rank >= report.Leaderless })
 }
 
