@@ -88,7 +88,7 @@ type Config struct {
 	GuardVolumes       bool
 	VolumeReserveBytes int64
 
-	// CompactMode is that of package compactor, which runs if Options.CompactRetention is set.
+	// CompactMode is that of package compactor, which runs if Options.CompactRetention is set without CompactNearQuota.
 	CompactMode string
 
 	CompactionRecordsMax int

@@ -20,7 +20,7 @@
 //
 // Then run these tests, whose failures name what is missing:
 //
-//	go test -run 'Mailbox|Gate|Edge|ReferencePage' ./internal/mailboxes ./runtime ./runtime/settings ./tracing \
+//	go test -run 'Mailbox|Gate|Edge|ReferencePage' ./internal/mailboxes ./runtime ./runtime/settings ./tracing/tracer \
 //	  ./server/config ./server/features/diagnosis/rules ./server/daemon
 package mailboxes
 

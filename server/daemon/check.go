@@ -66,8 +66,11 @@ func Check(c *config.Config, features []Feature, now time.Time) (results []Check
 		}
 	}
 	for _, f := range features {
-		if f.Check != nil && f.Check(c).Subject != "" {
-			results = append(results, f.Check(c))
+		if f.Check == nil {
+			continue
+		}
+		if result := f.Check(c); result.Subject != "" {
+			results = append(results, result)
 		}
 	}
 	if archive := archiveOptions(c); archive.URL != "" {

@@ -23,7 +23,7 @@ type Tuning struct {
 	Recent counters.Counters `json:"recent"`
 	Calls  *calls.Record     `json:"calls,omitempty"`
 	loads.Standouts
-	Acks map[string]float64 `json:"acks_s,omitempty"` // by ID: see tracing.Tracer.FastestAcks
+	Acks map[string]float64 `json:"acks_s,omitempty"` // by ID: see tracer.Tracer.FastestAcks
 	// Traces are the exported calls that no later one has exceeded.
 	Traces   []calls.Trace  `json:"traces,omitempty"`
 	Election calls.Election `json:"election,omitzero"`

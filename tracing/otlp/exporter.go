@@ -118,7 +118,7 @@ func (e *Exporter) Collector() (address string, secure bool) { return e.to.addre
 // Mailbox returns the queue of spans that wait for export, for its metrics.
 func (e *Exporter) Mailbox() mailbox.Metered { return e.queue.Mailbox() }
 
-// Buffer returns the exporter's queue for tracing.Config. The Tracer's limits then apply instead of Config.Queue.
+// Buffer returns the exporter's queue for tracer.Config. The Tracer's limits then apply instead of Config.Queue.
 func (e *Exporter) Buffer() tracer.SpanBuffer { return e.queue }
 
 // Room says whether spans would be taken now.
