@@ -207,16 +207,20 @@ func (s *Server) renew(ctx context.Context, id int64) (*response.Message, error)
 			return nil, err
 		}
 	}
+	// A leader may not have applied a grant that a follower has acknowledged. It catches up before it tells a follower
+	// that a lease is unknown, and a member that is elected later catches up before it manages leases.
+	leads := s.m.Leader() == s.m.MemberID()
 	ttl, err := s.renewOnce(ctx, id)
-	if errors.Is(err, expire.ErrNotFound) { // perhaps it has only not been applied yet
+	if leads && errors.Is(err, expire.ErrNotFound) {
 		if err := s.applied(ctx); err != nil {
 			return nil, err
 		}
-		if ttl, err = s.renewOnce(ctx, id); errors.Is(err, expire.ErrNotFound) {
-			s.cfg.Tracer.CountRejected(calls.LeaseNotFound)
-			s.count(s.senderOf(ctx), loads.Load{Errors: 1})
-			ttl, err = 0, nil
-		}
+		ttl, err = s.renewOnce(ctx, id)
+	}
+	if errors.Is(err, expire.ErrNotFound) {
+		s.cfg.Tracer.CountRejected(calls.LeaseNotFound)
+		s.count(s.senderOf(ctx), loads.Load{Errors: 1})
+		ttl, err = 0, nil
 	}
 	if err != nil {
 		return nil, err

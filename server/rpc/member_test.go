@@ -61,6 +61,7 @@ type testMember struct {
 	snapshot  string                          // what Snapshot returns
 	defrag    func()                          // called by Defragment
 	renewing  func()                          // called by Renew
+	forwards  bool                            // lease calls succeed although another member leads
 	// proposing is called before each proposal, opening before each watch stream, reading before each barrier.
 	proposing, opening atomic.Pointer[func()]
 	reading            atomic.Pointer[func() error]
@@ -322,7 +323,7 @@ func (m *testMember) RenewBurst(ctx context.Context, ids []int64) (ttls []int64)
 }
 
 func (m *testMember) TimeToLive(_ context.Context, id int64) (granted, remaining int64, err error) {
-	if m.Leader() != testMemberID {
+	if m.Leader() != testMemberID && !m.forwards {
 		return 0, 0, expire.ErrNotPrimary
 	}
 	v := m.View()

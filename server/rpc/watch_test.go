@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -292,6 +293,18 @@ func TestKeepAlive(t *testing.T) {
 	list, err := leases.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
 	if err != nil || len(list.Leases) != 2 {
 		t.Error(list, err)
+	}
+}
+
+func TestFollowerAsksTheLeaderOnceAboutAnUnknownLease(t *testing.T) {
+	s := newServer(t)
+	var asked atomic.Int64
+	s.m.leader.Store(testMemberID + 1)
+	s.m.forwards, s.m.renewing = true, func() { asked.Add(1) }
+	ka := noError(pb.NewLeaseClient(s.dial(t)).LeaseKeepAlive(within(t)))(t)
+	noError(0, ka.Send(&pb.LeaseKeepAliveRequest{ID: 99}))(t)
+	if r := noError(ka.Recv())(t); r.TTL != 0 || asked.Load() != 1 {
+		t.Errorf("TTL %d after %d questions to the leader, want 0 after one", r.TTL, asked.Load())
 	}
 }
 

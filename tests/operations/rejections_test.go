@@ -100,6 +100,26 @@ func postForError(t *testing.T, client *http.Client, url, body string) error {
 	return nil
 }
 
+// watchForError watches a key from revision 1 until the watcher is cancelled. It does not use clientv3.Watch, which may
+// create the watcher a second time if the first has ended before Watch returns.
+func watchForError(ctx context.Context, conn *grpc.ClientConn, key string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	create := &pb.WatchCreateRequest{Key: []byte(key), StartRevision: 1}
+	err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
+	for err == nil {
+		var response *pb.WatchResponse
+		if response, err = stream.Recv(); response.GetCanceled() {
+			return fmt.Errorf("cancelled: %v", response)
+		}
+	}
+	return err
+}
+
 // clientMistake is an attempt that ends in an error.
 type clientMistake struct {
 	reason  calls.Reason
@@ -125,9 +145,7 @@ func clientMistakes(t *testing.T, d *process.Daemon) []clientMistake {
 		request := &pb.PutRequest{Key: []byte(key), Value: make([]byte, bytes)}
 		return func() error { return errOf(pb.NewKVClient(conn).Put(ctx, request, grpc.MaxCallSendMsgSize(1<<30))) }
 	}
-	watch := func(key string) func() error {
-		return func() error { return new(<-app.Watch(ctx, key, clientv3.WithRev(1))).Err() }
-	}
+	watch := func(key string) func() error { return func() error { return watchForError(ctx, conn, key) } }
 	invoke := func(method string) func() error { // its key is no valid text, and no valid comparison
 		return func() error {
 			return conn.Invoke(ctx, method, &mvccpb.KeyValue{Key: []byte{0xff}}, new(pb.TxnResponse))

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// leaseHabit is how a client keeps its leases. In each period it renews all of them once, and repeats no failed call.
+// leaseHabit is how a client keeps its leases. In each period it renews all of them once. It repeats a failed call only
+// after a new login: as in etcd, a member that has restarted or received a snapshot lacks the older simple tokens.
 type leaseHabit struct {
 	count       int
 	ttl, period time.Duration
@@ -150,7 +151,9 @@ func (h *leaseHolder) renew(ctx context.Context, batch []*lease) {
 	err := within(ctx, renewalTimeout, func(ctx context.Context) error {
 		return h.route.usual(func(c conn) (err error) {
 			called = h.route.current
-			ttls, err = keepAlive(ctx, c, batch)
+			if ttls, err = keepAlive(ctx, c, batch); c.login.loginHelps(err) {
+				ttls, err = keepAlive(ctx, c, batch)
+			}
 			return err
 		})
 	})
