@@ -57,7 +57,7 @@
 //	go test -tags long ./tests/kubeadm -run RevertsLeave -combinations 20 -timeout 30m  # undo under a real API server
 //	go test -tags long ./server/cli/undo/kubernetes -seeds 1000                # the same against a model
 //	go test -tags long ./runtime/workers/autocompact -seeds 1000 -timeout 1h  # quota mode on real bbolt files
-//	go test -tags long ./runtime -run OnFewConnections -forwarded-leases 10000
+//	go test -tags long ./runtime/member -run OnFewConnections -forwarded-leases 10000
 //	go test -tags long ./tests/observe -run TestJaeger -puts 100000
 //	go test -tags long ./tests/damage -v -full -timeout 2h  # prints how much damage is refused or goes undetected
 //	go test -tags long ./tests/operations -run "RandomHistoriesMatch|AreNoDamage" -sum-rounds 500 -sum-seed 0 -timeout 1h

@@ -7,10 +7,10 @@
 //
 //  1. Add a row to table.go; [Spec] explains the fields. Give it the Capacity "mailbox-NAME", or the Reason why its size
 //     is fixed.
-//  2. Create it with mailbox.New, in Member.build (runtime/member.go) or in its stage. Return it from Member.mailboxes,
+//  2. Create it with mailbox.New, in Member.build (runtime/member/member.go) or in its stage. Return it from Member.mailboxes,
 //     or from the stage's Mailboxes.
 //  3. In runtime/stages.go or wiring.go, add an edge from each sender to the receiver. Build a new receiver in
-//     runtime/components.go. It needs a row in stageLoops with its own edges, which no test checks for omissions, and a
+//     runtime/member/components.go. It needs a row in stageLoops with its own edges, which no test checks for omissions, and a
 //     step in Member.drain that closes its mailbox. Without that step, tests fail with "shutdown timed out".
 //  4. For a new setting, add a Spec to runtime/settings/table_pipeline.go, with the Type Messages, Min "1", Max
 //     countMax, Tunable, a Help and no Field. Its Default is the capacity from step 2. Run
@@ -20,7 +20,7 @@
 //
 // Then run these tests, whose failures name what is missing:
 //
-//	go test -run 'Mailbox|Gate|Edge|ReferencePage' ./internal/mailboxes ./runtime ./runtime/settings ./tracing/tracer \
+//	go test -run 'Mailbox|Gate|Edge|ReferencePage' ./internal/mailboxes ./runtime/member ./runtime/settings ./tracing/tracer \
 //	  ./server/config ./server/features/diagnosis/rules ./server/daemon
 package mailboxes
 
@@ -37,7 +37,7 @@ type Spec struct {
 	Name string
 	// Stage is the stage under which the page shows it, or NoStage.
 	Stage string
-	// Loop names its receiver in runtime/wiring.go, if that is not Stage.
+	// Loop names its receiver in runtime/member/wiring.go, if that is not Stage.
 	Loop string
 	// Background shows it only in /metrics. Long waits are normal there, and the page would report a stuck stage.
 	Background bool

@@ -4,7 +4,7 @@
 //
 // Workers are set up in the order in which a member comes to exist. New needs only the configuration. Open needs the
 // member's identity and provides the board and the fence, which the stages use. Build follows the stages and precedes
-// the network. A worker that no other component calls needs neither: its row in runtime/wiring.go builds it.
+// the network. A worker that no other component calls needs neither: its row in runtime/member/wiring.go builds it.
 //
 // # Rules for automatic actions
 //

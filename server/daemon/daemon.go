@@ -23,7 +23,7 @@ import (
 	"sluice/internal/event"
 	"sluice/internal/loads"
 	"sluice/internal/text"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/runtime/settings"
 	"sluice/server/admin"
 	"sluice/server/config"
@@ -63,7 +63,7 @@ type Daemon struct {
 	metrics        *metrics.Metrics
 	tracer         *tracer.Tracer
 	exporter       *otlp.Exporter // nil: traces are not exported
-	member         *runtime.Member
+	member         *member.Member
 	clients        *rpc.Server
 	local          *grpc.ClientConn // from the JSON gateway to the gRPC services
 	web            *web.Web
@@ -154,9 +154,9 @@ func (d *Daemon) open(ctx context.Context) error {
 		d.logStartError("failed to create token provider", err)
 		return err
 	}
-	member := d.memberConfig()
-	member.Tokens, member.AwaitReaders, member.OwnsProcess = tokens, d.AwaitReaders, d.OwnsProcess
-	if d.member, err = runtime.New(ctx, member); err != nil {
+	cfg := d.memberConfig()
+	cfg.Tokens, cfg.AwaitReaders, cfg.OwnsProcess = tokens, d.AwaitReaders, d.OwnsProcess
+	if d.member, err = member.New(ctx, cfg); err != nil {
 		d.logStartError("bootstrap failed", err)
 		for _, h := range d.hooks {
 			if h.StartFailed != nil {
@@ -320,7 +320,7 @@ func (d *Daemon) Release() {
 }
 
 // Member returns the member of a started daemon.
-func (d *Daemon) Member() *runtime.Member { return d.member }
+func (d *Daemon) Member() *member.Member { return d.member }
 
 // Failures delivers the first error that ends a listener. The receiver should call Stop.
 func (d *Daemon) Failures() <-chan error { return d.failures }

@@ -3,13 +3,13 @@ package daemon
 import (
 	"go.uber.org/zap"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/config"
 	"sluice/server/discovery"
 )
 
 // configureDiscovery sets up DNS or service discovery of the initial cluster, if c asks for it.
-func configureDiscovery(m *runtime.Config, c *config.Config, dns discovery.DNS, log *zap.Logger) {
+func configureDiscovery(m *member.Config, c *config.Config, dns discovery.DNS, log *zap.Logger) {
 	switch {
 	case c.DiscoverySRV != "":
 		srv := &discovery.SRV{

@@ -11,7 +11,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/event"
 	"sluice/internal/loads"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/runtime/settings"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
@@ -76,21 +76,21 @@ type Host struct {
 	Initialized bool // the data directory already had a WAL
 	// Audit is told of every call. Attach may replace it.
 	Audit auditing.Log
-	// Prefixes is runtime.Config.Prefixes, and Quotas returns the prefix quotas with their use. Attach may set them.
-	Prefixes func(m *runtime.Member, env worker.Env, next system.Proposer) runtime.Prefixes
+	// Prefixes is member.Config.Prefixes, and Quotas returns the prefix quotas with their use. Attach may set them.
+	Prefixes func(m *member.Member, env worker.Env, next system.Proposer) member.Prefixes
 	Quotas   func() []report.PrefixQuota
 	// Ignore ignores a setting that has failed with err, and reports whether it could. It cannot for a flag.
 	Ignore func(setting string, err error) bool
 	// Neighbours and Requests reach peers without the member's transport. They are set after Attach.
-	Neighbours runtime.Neighbours
-	Requests   runtime.RepairTransport
+	Neighbours member.Neighbours
+	Requests   member.RepairTransport
 
 	*Built
 }
 
 // Built is the part of a Host that exists once the member is built.
 type Built struct {
-	Member    *runtime.Member
+	Member    *member.Member
 	Services  *rpc.Server
 	Transport *peer.Transport
 	Settings  *settings.Registry

@@ -23,7 +23,7 @@ func TestEveryMailboxMatchesItsRow(t *testing.T) {
 		}
 		i := slices.IndexFunc(boxes, func(b mailbox.Metered) bool { return b.Stats().Name == spec.Name })
 		if i < 0 {
-			t.Errorf("mailbox %s has no metrics: return it from Member.mailboxes in runtime/member.go", spec.Name)
+			t.Errorf("mailbox %s has no metrics: return it from Member.mailboxes in runtime/member/member.go", spec.Name)
 			continue
 		}
 		if spec.Capacity == "" {
@@ -84,7 +84,7 @@ func TestEveryMailboxBelongsToAStageOnThePage(t *testing.T) {
 	}
 	for spec := range mailboxes.All() {
 		if !metered[spec.Stage] && spec.Stage != mailboxes.NoStage && !spec.PerPeer() {
-			t.Errorf("mailbox %s: its Stage %q is not among the meters in runtime/member.go", spec.Name, spec.Stage)
+			t.Errorf("mailbox %s: its Stage %q is not among the meters in runtime/member/member.go", spec.Name, spec.Stage)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestEveryGateIsDeclaredAndRegistered(t *testing.T) {
 	}
 	for name := range gates.Table {
 		if _, ok := registered[name]; !ok {
-			t.Errorf("the gate %s has no metrics: meterGates in runtime/gates.go does not reach it", name)
+			t.Errorf("the gate %s has no metrics: meterGates in runtime/member/gates.go does not reach it", name)
 		}
 	}
 }

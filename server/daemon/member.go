@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/text"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/report"
 	"sluice/server/serving"
 	"sluice/server/web"
@@ -16,9 +16,9 @@ import (
 )
 
 // memberAdapter adapts a member to the HTTP endpoints.
-type memberAdapter struct{ *runtime.Member }
+type memberAdapter struct{ *member.Member }
 
-var _ serving.FullMember = (*runtime.Member)(nil)
+var _ serving.FullMember = (*member.Member)(nil)
 
 // Alarms are the names of the raised alarms.
 func (m memberAdapter) Alarms() []string {

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/runtime/settings"
 	"sluice/server/config"
 	"sluice/server/memory"
@@ -50,7 +50,7 @@ func givenSizes(c *config.Config) map[string]int64 {
 }
 
 // sizeMember applies the part of the plan that is fixed at start-up. derivedChanges has the rest.
-func sizeMember(cfg *runtime.Config, p *memory.Plan) {
+func sizeMember(cfg *member.Config, p *memory.Plan) {
 	for name, field := range map[string]*int64{
 		"value-cache-bytes": &cfg.ValueCacheBytes, "watch-window-bytes": &cfg.WindowBytes,
 		"raft-log-bytes": &cfg.LogBytes,

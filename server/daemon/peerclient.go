@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/expire"
@@ -21,7 +21,7 @@ type peerClient struct {
 	receivers   receivers
 }
 
-var _ runtime.Neighbours = (*peerClient)(nil)
+var _ member.Neighbours = (*peerClient)(nil)
 
 // errNoCluster is returned for hash requests made before the cluster ID is known.
 var errNoCluster = errors.New("the cluster ID is not known yet")

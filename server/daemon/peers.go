@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"sluice/internal/httpmethod"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/runtime/start/compat"
 	"sluice/server/config"
 	"sluice/server/conn/socket"
@@ -24,7 +24,7 @@ import (
 )
 
 // network creates the peer transport.
-func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
+func (d *Daemon) network(cfg member.NetworkConfig) (member.Network, error) {
 	c := d.cfg
 	t, err := peer.New(peer.Config{
 		Local: cfg.MemberID, Cluster: cfg.ClusterID, URLs: c.AdvertisePeerURLs.Strings(),

@@ -32,7 +32,7 @@ type trackedTransport struct {
 	receivers *receivers
 }
 
-// SetMembership implements runtime.Network.
+// SetMembership implements member.Network.
 func (t trackedTransport) SetMembership(membership peer.Membership) {
 	byURL := map[string]receiver{}
 	for _, m := range membership.Members {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sluice/internal/text"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/config"
 	"sluice/stages/replicate/peer/dial"
 )
@@ -30,7 +30,7 @@ type repairTransport struct {
 	client *dial.Client // keeps no idle connections
 }
 
-var _ runtime.RepairTransport = repairTransport{}
+var _ member.RepairTransport = repairTransport{}
 
 func (d *Daemon) newRepairTransport() repairTransport {
 	return repairTransport{d, dial.New(dial.Config{
@@ -39,7 +39,7 @@ func (d *Daemon) newRepairTransport() repairTransport {
 	})}
 }
 
-// Request implements runtime.RepairTransport.
+// Request implements member.RepairTransport.
 func (t repairTransport) Request(
 	ctx context.Context, cluster, member uint64, base, name string, body []byte,
 ) (io.ReadCloser, error) {
@@ -66,7 +66,7 @@ func (t repairTransport) Request(
 	return nil, fmt.Errorf("unexpected response %s: %q", resp.Status, bytes.TrimSpace(refusal))
 }
 
-// Serve implements runtime.RepairTransport. It also responds to liveness probes, so that a supervisor does not
+// Serve implements member.RepairTransport. It also responds to liveness probes, so that a supervisor does not
 // interrupt a long download.
 func (t repairTransport) Serve(cluster uint64, calls map[string]func([]byte) ([]byte, error)) {
 	peers := unavailableMux()
@@ -106,7 +106,7 @@ func textPage(text string) http.HandlerFunc {
 	}
 }
 
-// PeersVerified implements runtime.RepairTransport.
+// PeersVerified implements member.RepairTransport.
 func (t repairTransport) PeersVerified() bool {
 	c := t.d.cfg
 	plaintext := slices.ContainsFunc(c.ListenPeerURLs, func(u url.URL) bool { return !config.Secure(u) })

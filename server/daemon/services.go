@@ -13,7 +13,7 @@ import (
 
 	"sluice/internal/meter"
 	"sluice/internal/text"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 	"sluice/server/access/jwt"
@@ -66,7 +66,7 @@ func (d *Daemon) tokens() (auth.Tokens, error) {
 }
 
 // memberConfig returns the member's settings, including its peer transport and discovery.
-func (d *Daemon) memberConfig() runtime.Config {
+func (d *Daemon) memberConfig() member.Config {
 	cfg := memberConfig(d.cfg, d.log, d.metrics)
 	d.peerClient = new(peerClient)
 	d.peerClient.Client = ask.New(d.askConfig(0))

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 	"sluice/server/config"
@@ -19,7 +19,7 @@ import (
 	"sluice/tracing/tracer"
 )
 
-func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) runtime.Config {
+func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) member.Config {
 	version, err := members.ParseVersion(config.Version)
 	if err != nil {
 		panic(err) // a constant
@@ -28,7 +28,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *metrics.Metrics) r
 	if err != nil {
 		panic(err) // config has checked it
 	}
-	return runtime.Config{
+	return member.Config{
 		Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
 		AdvertiseClientURLs: c.AdvertiseClientURLs.Strings(), AdvertisePeerURLs: c.AdvertisePeerURLs.Strings(),
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
@@ -81,8 +81,8 @@ func trailBytes(c *config.Config) int {
 }
 
 // stageMailboxes returns the capacities of the stages' mailboxes. The peer queues belong to the transport.
-func stageMailboxes(m config.Mailboxes) runtime.Mailboxes {
-	return runtime.Mailboxes{
+func stageMailboxes(m config.Mailboxes) member.Mailboxes {
+	return member.Mailboxes{
 		Propose: m.Propose, System: m.System, Replicate: m.Replicate, Persist: m.Persist, Apply: m.Apply,
 		Watch: m.Watch, Expire: m.Expire, Backend: m.Backend,
 	}

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/conn/transport"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
@@ -40,7 +40,7 @@ func startMember(t testing.TB) (address string) {
 func startMemberWith(t testing.TB, cfg rpc.Config) (address string) {
 	t.Helper()
 	cfg.ServerVersion, cfg.BcryptCost, cfg.LearnersMax = "3.7.3", 4, 1
-	member, err := runtime.New(context.Background(), runtime.Config{
+	member, err := member.New(context.Background(), member.Config{
 		Name: "m1", DataDir: filepath.Join(t.TempDir(), "data"), InitialCluster: "m1=http://127.0.0.1:2",
 		AdvertiseClientURLs: []string{"http://127.0.0.1:1"}, AdvertisePeerURLs: []string{"http://127.0.0.1:2"},
 		InitialClusterToken: "etcd-cluster", NewCluster: true, Heartbeat: 20 * time.Millisecond, Election: 200 * time.Millisecond,

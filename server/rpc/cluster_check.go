@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime"
 	"sluice/runtime/address"
+	"sluice/runtime/member"
 	"sluice/runtime/reconfig"
 	"sluice/stages/apply/members"
 )
@@ -20,7 +20,7 @@ type peerStatus interface {
 
 // memberChecks reports whether the Member checks membership changes itself, where they enter the log.
 func (s *Server) memberChecks() bool {
-	_, ok := s.m.(*runtime.Member)
+	_, ok := s.m.(*member.Member)
 	return ok
 }
 

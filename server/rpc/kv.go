@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/changed"
-	"sluice/runtime"
 	"sluice/runtime/acts"
+	"sluice/runtime/member"
 	"sluice/server/access/auditing"
 	"sluice/server/conn/clientconn"
 	"sluice/server/rpc/calltrace"
@@ -233,7 +233,7 @@ func (s *Server) quota(ctx context.Context, cost int64) error {
 		return nil
 	}
 	if s.known(ctx) == nil { // a caller without a user must not stop everybody's writes
-		if err := runtime.RaiseNoSpace(ctx, s.m, s.logger); err != nil {
+		if err := member.RaiseNoSpace(ctx, s.m, s.logger); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
@@ -19,13 +19,13 @@ import (
 
 // The optional extensions of Member are found by type assertion, so a changed signature would silently disable them.
 var (
-	_ peerStatus     = (*runtime.Member)(nil)
-	_ peerIdentifier = (*runtime.Member)(nil)
-	_ tokenConfirmer = (*runtime.Member)(nil)
-	_ lockKeyChooser = (*runtime.Member)(nil)
+	_ peerStatus     = (*member.Member)(nil)
+	_ peerIdentifier = (*member.Member)(nil)
+	_ tokenConfirmer = (*member.Member)(nil)
+	_ lockKeyChooser = (*member.Member)(nil)
 )
 
-// Member is what the services need of the member they speak for; *runtime.Member is one. Every method may
+// Member is what the services need of the member they speak for; *member.Member is one. Every method may
 // be called from any goroutine, and none blocks unless it takes a context, except that View may wait for one entry.
 type Member interface {
 	// ClusterID and MemberID never change.
@@ -56,7 +56,7 @@ type Member interface {
 	// percent; 0 is that of others.
 	Turn(user, from string, key []byte) (who string, weight int64)
 	// ProposeConfChange does the same for a membership change, and waits as long as ctx allows. The server checks the
-	// change first, except for a *runtime.Member, which does so itself and returns a refusal in the result.
+	// change first, except for a *member.Member, which does so itself and returns a refusal in the result.
 	ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip) (wire.Result, error)
 	// Barrier returns once the published view is at least as new as the moment of the call.
 	Barrier(ctx context.Context, trip *tracing.Trip) error

@@ -34,7 +34,7 @@ type (
 	}
 )
 
-// FullMember has every optional method. The daemon asserts that runtime.Member is one, because a changed signature
+// FullMember has every optional method. The daemon asserts that member.Member is one, because a changed signature
 // would otherwise disable a cause silently. Naming that type here would compile all of its mailboxes again.
 type FullMember interface {
 	Member

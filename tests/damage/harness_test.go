@@ -22,7 +22,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
@@ -99,7 +99,7 @@ func writeFixture(dir string, how shutdown) error {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	const url = "http://127.0.0.1:2" // never dialed: this member has no network
-	m, err := runtime.New(ctx, runtime.Config{
+	m, err := member.New(ctx, member.Config{
 		Name: "m1", DataDir: dir, AdvertiseClientURLs: []string{url}, AdvertisePeerURLs: []string{url},
 		InitialCluster: "m1=" + url, InitialClusterToken: "etcd-cluster", NewCluster: true,
 		Heartbeat: 100 * time.Millisecond, Election: time.Second, PreVote: true, LearnersMax: 1, TokenTTL: time.Minute,

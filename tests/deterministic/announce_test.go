@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/apply/members"
 )
 
@@ -16,7 +16,7 @@ import (
 
 // moveApart makes the links much slower than the disks, so that a leader announces, and keeps the clients busy.
 func (s *simulation) moveApart() {
-	s.linkDelay, s.taskDelay[runtime.TaskPersist] = heartbeat/2, heartbeat/10
+	s.linkDelay, s.taskDelay[shipped.TaskPersist] = heartbeat/2, heartbeat/10
 	s.repeat(heartbeat, (*process).serveClient)
 }
 

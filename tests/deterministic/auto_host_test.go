@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/runtime/start/join"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/repair"
@@ -93,7 +93,7 @@ func (h *host) start() {
 	h.daemon = d
 	s.trace(h.name, "starts on "+filepath.Base(v.dir)+" with hosts", uint64(d.flags.first+1), uint64(d.flags.last))
 	d.spawn(func(ctx context.Context) (err error) {
-		d.stepped, err = runtime.NewStepped(ctx, d.config(), d.process)
+		d.stepped, err = shipped.NewStepped(ctx, d.config(), d.process)
 		return err
 	}, func(err error) {
 		if err == nil {
@@ -121,7 +121,7 @@ func (h *host) start() {
 
 func (d *daemon) listed() []*host { return d.world.hosts[d.flags.first:d.flags.last] }
 
-func (d *daemon) config() runtime.Config {
+func (d *daemon) config() shipped.Config {
 	var list []string
 	for _, h := range d.listed() {
 		list = append(list, h.name+"="+peerURLs(h.name)[0])
@@ -135,7 +135,7 @@ func (d *daemon) config() runtime.Config {
 			d.checkFounding()
 		}
 	}
-	c.Network = func(ports runtime.NetworkConfig) (runtime.Network, error) {
+	c.Network = func(ports shipped.NetworkConfig) (shipped.Network, error) {
 		d.ports = ports
 		return d, nil
 	}
@@ -296,15 +296,15 @@ func (d *daemon) review() {
 	})
 }
 
-func (d *daemon) requestStatus() map[uint64]runtime.SteppedStatus {
-	polled := map[uint64]runtime.SteppedStatus{}
+func (d *daemon) requestStatus() map[uint64]shipped.SteppedStatus {
+	polled := map[uint64]shipped.SteppedStatus{}
 	for _, m := range d.known.Members {
 		switch other := d.reach(m.URLs[0]); {
 		case other == nil || !other.is(d.ports.ClusterID, m.ID):
 		case other != d && d.sim.chance(d.sim.hazards.loss):
-			polled[m.ID] = runtime.SteppedStatus{Connected: true}
+			polled[m.ID] = shipped.SteppedStatus{Connected: true}
 		default:
-			polled[m.ID] = runtime.SteppedStatus{Connected: true, Role: "voter", Applied: other.applied, Auto: true}
+			polled[m.ID] = shipped.SteppedStatus{Connected: true, Role: "voter", Applied: other.applied, Auto: true}
 		}
 	}
 	return polled

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/runtime/start/join"
 	"sluice/stages/replicate/peer"
 )
@@ -140,7 +140,7 @@ func (s *autoSimulation) linked(from, to *host) bool {
 	return from == to || s.link(from.volume.member, to.volume.member).cutUntil <= s.now
 }
 
-func (d *daemon) paused() bool { return d.stalled[runtime.TaskReplicate] > d.world.now }
+func (d *daemon) paused() bool { return d.stalled[shipped.TaskReplicate] > d.world.now }
 
 // reach returns the daemon that would accept a connection to url now, or nil.
 func (d *daemon) reach(url string) *daemon {

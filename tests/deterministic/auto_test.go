@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/apply/members"
 	"sluice/tests/testkit/longtest"
 )
@@ -209,8 +209,8 @@ func (s *autoSimulation) faults() []hostFault {
 		{"is isolated", func(h *host) { s.cut(func(from, to *member) bool { return from.host == h || to.host == h }) }},
 		{"network splits", func(*host) { newProcess(s.members[0]).split() }},
 		{"links fail one way", func(*host) { newProcess(s.members[0]).cutRandomLinks() }},
-		{"log disk stalls", ifRunning(func(p *process) { p.stall(runtime.TaskPersist, runtime.TaskReread) })},
-		{"apply stalls", ifRunning(func(p *process) { p.stall(runtime.TaskApply, runtime.TaskSeal) })},
+		{"log disk stalls", ifRunning(func(p *process) { p.stall(shipped.TaskPersist, shipped.TaskReread) })},
+		{"apply stalls", ifRunning(func(p *process) { p.stall(shipped.TaskApply, shipped.TaskSeal) })},
 		{"process pauses", ifRunning((*process).pause)},
 		{"transfers leadership", ifRunning((*process).transfer)},
 		{"gets a membership change", ifRunning(s.requestChange)},

@@ -1,6 +1,6 @@
 // Package deterministic simulates clusters on one goroutine, so that a seed always replays the same run.
 //
-// Each member is a runtime.Stepped: the shipped boot code, all six stages and compaction, with the real WAL on the
+// Each member is a member.Stepped: the shipped boot code, all six stages and compaction, with the real WAL on the
 // fault disk and a real bbolt file. The seed chooses the cluster's size and limits, a mix of faults, the order of all
 // steps, and raft's election timeouts. Clients send concurrent reads, writes and membership changes to any member, and
 // may cancel them. They grant, renew and drop leases. Watchers start in the past or the future, read slowly, and resume

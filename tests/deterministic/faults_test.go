@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 )
 
 // hazards are the probabilities of faults that accompany an event. The zero value is a healthy cluster.
@@ -37,9 +37,9 @@ type disruption struct {
 }
 
 var disruptions = []disruption{
-	{"log disk stalls", func(p *process) { p.stall(runtime.TaskPersist, runtime.TaskReread) }},
-	{"database disk stalls", func(p *process) { p.stall(runtime.TaskCommit, runtime.TaskFlush, runtime.TaskSnapshot) }},
-	{"apply stalls", func(p *process) { p.stall(runtime.TaskApply, runtime.TaskApplyWork, runtime.TaskSeal) }},
+	{"log disk stalls", func(p *process) { p.stall(shipped.TaskPersist, shipped.TaskReread) }},
+	{"database disk stalls", func(p *process) { p.stall(shipped.TaskCommit, shipped.TaskFlush, shipped.TaskSnapshot) }},
+	{"apply stalls", func(p *process) { p.stall(shipped.TaskApply, shipped.TaskApplyWork, shipped.TaskSeal) }},
 	{"log disk stalls under load", func(p *process) { p.stallUnderLoad() }},
 	{"log disk slows down", (*process).slowDown},
 	{"crashes in a stall", inStall((*process).crash)},
@@ -79,7 +79,7 @@ func (s *simulation) outageEnd() time.Duration {
 	return min(s.now+s.upTo(pick(s.rng, election, 4*election, 10*election)), s.healAt)
 }
 
-func (p *process) stall(list ...runtime.Task) {
+func (p *process) stall(list ...shipped.Task) {
 	until := p.sim.outageEnd()
 	for _, task := range list {
 		p.stalled[task] = until

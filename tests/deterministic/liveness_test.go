@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
 	"sluice/tests/testkit/longtest"
@@ -89,7 +89,7 @@ func TestSlowVoterDoesNotSplitEveryVote(t *testing.T) {
 			defer s.finish(&err)
 			s.draw()
 			s.base.PreVote, s.latency = true, heartbeat/100
-			s.taskDelay = [tasks]time.Duration{runtime.TaskPersist: heartbeat / 10}
+			s.taskDelay = [tasks]time.Duration{shipped.TaskPersist: heartbeat / 10}
 			s.addFounders(5)
 			s.form()
 			voters := slices.DeleteFunc(slices.Clone(s.members[:5]), func(m *member) bool { return m == s.leader().member })
@@ -319,7 +319,7 @@ func (s *simulation) restartSome() {
 	}
 	s.hazards = hazards{}
 	if p := pick(s.rng, s.running()...); s.chance(0.3) {
-		p.stalled = [tasks]time.Duration{runtime.TaskPersist: s.now + s.upTo(election)} // a long first sync
+		p.stalled = [tasks]time.Duration{shipped.TaskPersist: s.now + s.upTo(election)} // a long first sync
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/expire"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	tasks  = runtime.TaskCompact + 1
+	tasks  = shipped.TaskCompact + 1
 	idsMax = 1 << 20 // of one process
 )
 
@@ -39,14 +39,14 @@ type member struct {
 	committed uint64 // the log is known to hold the committed entries up to this index durably
 }
 
-// process is one run of a member, from a start to a crash. It is the runtime.Observer of that run.
+// process is one run of a member, from a start to a crash. It is the shipped.Observer of that run.
 type process struct {
 	*member
-	stepped     *runtime.Stepped
+	stepped     *shipped.Stepped
 	propose     *propose.Stepper
 	watch       *watch.Stage // nil without readers, like expire
 	expire      *expire.Stepper
-	ports       runtime.NetworkConfig
+	ports       shipped.NetworkConfig
 	scheduled   [tasks]bool
 	stalled     [tasks]time.Duration // until when a task cannot run
 	applied     uint64
@@ -94,7 +94,7 @@ func (m *member) start() {
 	}
 	p := newProcess(m)
 	var err error
-	if p.stepped, err = runtime.NewStepped(s.ctx, s.config(p), p); err == nil {
+	if p.stepped, err = shipped.NewStepped(s.ctx, s.config(p), p); err == nil {
 		m.proc = p
 	}
 	if m.disk.dead {
@@ -126,7 +126,7 @@ func (p *process) begin() {
 	p.stepped.SetPersistBatch(s.persistBatch)
 	p.noteCommit()
 	p.database.index, p.database.term = p.stepped.DatabaseIndex()
-	p.stepped.SetNestedStep(func(_ context.Context, task runtime.Task) error { return p.run(task) })
+	p.stepped.SetNestedStep(func(_ context.Context, task shipped.Task) error { return p.run(task) })
 	m.disk.synced = func(frames []byte) {
 		m.durable.append(frames)
 		s.trace(m.name, "synced term, commit, last", m.durable.term, m.durable.commit, m.durable.last())
@@ -182,7 +182,7 @@ func (p *process) do(op func() error) {
 		if !p.scheduled[task] && p.stepped.Runnable(task) {
 			p.scheduled[task] = true
 			delay := p.sim.upTo(p.sim.taskDelay[task])
-			if task == runtime.TaskPersist {
+			if task == shipped.TaskPersist {
 				delay += p.syncDelay
 			}
 			p.sim.after(delay, func() { p.step(task) })
@@ -190,7 +190,7 @@ func (p *process) do(op func() error) {
 	}
 }
 
-func (p *process) step(task runtime.Task) {
+func (p *process) step(task shipped.Task) {
 	if wait := p.stalled[task] - p.sim.now; wait > 0 {
 		p.sim.after(wait, func() { p.step(task) })
 		return
@@ -200,10 +200,10 @@ func (p *process) step(task runtime.Task) {
 }
 
 // run runs a task, and checks what replicate has done in it.
-func (p *process) run(task runtime.Task) error {
+func (p *process) run(task shipped.Task) error {
 	p.sim.counts.steps++
 	p.sim.hash = mix(p.sim.hash, uint64(task))
-	if task == runtime.TaskReplicate {
+	if task == shipped.TaskReplicate {
 		for _, id := range p.unread {
 			p.heard[id] = p.sim.now
 		}
@@ -262,7 +262,7 @@ func (p *process) crashSoon(probability float64) {
 
 func (p *process) Standing(st replicate.Standing) {
 	if st.Leader == 0 && p.sim.chance(p.sim.hazards.stallInElection) {
-		p.stall(runtime.TaskPersist)
+		p.stall(shipped.TaskPersist)
 	}
 	if st.Leading && p.sim.leaders[st.Term] != p {
 		p.checkElection(st.Term)

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/wire"
@@ -29,7 +29,7 @@ func (s *simulation) link(from, to *member) *link {
 	return s.links[key]
 }
 
-// transport is the runtime.Network of one process.
+// transport is the shipped.Network of one process.
 type transport struct{ *process }
 
 func (transport) Run(context.Context) error     { return errors.ErrUnsupported }
@@ -177,7 +177,7 @@ func (p *process) notify(in peer.Input) {
 
 // directory serves the peer requests that a member makes at its first start.
 type directory struct {
-	runtime.Neighbours
+	shipped.Neighbours
 	members []ask.Member
 	cluster uint64
 }

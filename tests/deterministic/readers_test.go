@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 )
@@ -28,7 +28,7 @@ type change struct {
 // drawReaders adds the watch and expire stages to the run, with limits that a few events exceed.
 func (s *simulation) drawReaders() {
 	rng := s.rng
-	for task := runtime.TaskWatch; task < tasks; task++ {
+	for task := shipped.TaskWatch; task < tasks; task++ {
 		s.taskDelay[task] = pick(rng, heartbeat/100, heartbeat/10, heartbeat/2)
 	}
 	s.base.Mailboxes.Watch, s.base.Mailboxes.Expire = 1<<16, 1<<16
@@ -47,7 +47,7 @@ func (s *simulation) drawReaders() {
 	s.repeat(pick(rng, 2*election, 8*election), func(p *process) {
 		switch s.rng.IntN(4) {
 		case 0:
-			p.stall(pick(rng, runtime.TaskWatch, runtime.TaskScan, runtime.TaskExpire, runtime.TaskRevoke, runtime.TaskCompact))
+			p.stall(pick(rng, shipped.TaskWatch, shipped.TaskScan, shipped.TaskExpire, shipped.TaskRevoke, shipped.TaskCompact))
 		case 1:
 			p.submit(&wire.Request{DeleteRange: &wire.DeleteRangeRequest{Key: []byte{0}, RangeEnd: []byte{keys}}})
 		default:
@@ -84,7 +84,7 @@ func (r *readers) follow(before, after state, op operation) {
 // awaitReaders requires that in a healed cluster, all dropped leases end and all watchers get every event.
 func (s *simulation) awaitReaders() {
 	// A slow watch stage is a fault too. With scans of one event, a long history would outlast any deadline.
-	s.taskDelay[runtime.TaskWatch], s.taskDelay[runtime.TaskScan] = heartbeat/100, heartbeat/100
+	s.taskDelay[shipped.TaskWatch], s.taskDelay[shipped.TaskScan] = heartbeat/100, heartbeat/100
 	for r := s.readers; s.err == nil; s.runFor(heartbeat) {
 		leases, behind := r.latest().leases, slices.ContainsFunc(r.streams, (*watchClient).behind)
 		if len(leases) == 0 && !behind {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate/peer"
 	"sluice/tests/testkit/longtest"
@@ -183,7 +183,7 @@ func (s *rolesSimulation) observe() {
 	}
 }
 
-func (s *rolesSimulation) paused(p *process) bool { return p.stalled[runtime.TaskReplicate] > s.now }
+func (s *rolesSimulation) paused(p *process) bool { return p.stalled[shipped.TaskReplicate] > s.now }
 
 // fenced is false for a release that announces nothing, because such a release has no fence.
 func (s *rolesSimulation) fenced(m *member) bool {
@@ -218,7 +218,7 @@ func (s *rolesSimulation) review(p *process) {
 	if !p.alive() || s.machines[p.member].role == "" {
 		return
 	}
-	var review *runtime.SteppedReview
+	var review *shipped.SteppedReview
 	if !s.paused(p) {
 		review = p.stepped.BeginReview()
 	}
@@ -244,15 +244,15 @@ func (s *rolesSimulation) review(p *process) {
 	})
 }
 
-func (s *rolesSimulation) requestStatus(p *process) map[uint64]runtime.SteppedStatus {
-	polled := map[uint64]runtime.SteppedStatus{}
+func (s *rolesSimulation) requestStatus(p *process) map[uint64]shipped.SteppedStatus {
+	polled := map[uint64]shipped.SteppedStatus{}
 	for _, m := range s.members {
 		switch {
 		case !s.reaches(p, m):
 		case m != p.member && s.chance(s.hazards.loss):
-			polled[m.id] = runtime.SteppedStatus{Connected: true}
+			polled[m.id] = shipped.SteppedStatus{Connected: true}
 		default:
-			polled[m.id] = runtime.SteppedStatus{
+			polled[m.id] = shipped.SteppedStatus{
 				Connected: true, Role: s.machines[m].role, Applied: m.proc.applied, Fenced: s.fenced(m),
 				Silence: s.pollers[m.proc].silence,
 			}

@@ -3,13 +3,13 @@ package deterministic
 import (
 	"time"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/wire"
 )
 
-// scrubber is the scrubber of one process, and its runtime.ScrubWorld.
+// scrubber is the scrubber of one process, and its shipped.ScrubWorld.
 type scrubber struct {
-	*runtime.SteppedScrubber
+	*shipped.SteppedScrubber
 	s *scrubSimulation
 	p *process
 }
@@ -28,7 +28,7 @@ func (s *scrubSimulation) tick() {
 
 // run is process.do, but waits while the process is paused.
 func (x *scrubber) run(op func() error) {
-	if wait := x.p.stalled[runtime.TaskReplicate] - x.s.now; wait > 0 {
+	if wait := x.p.stalled[shipped.TaskReplicate] - x.s.now; wait > 0 {
 		x.s.after(wait, func() { x.run(op) })
 		return
 	}

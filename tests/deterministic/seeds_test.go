@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/cryptotest"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/tests/testkit/longtest"
 	"sluice/tracing/metrics"
 )
@@ -63,7 +63,7 @@ func (r *runner) runWith(seed uint64, scenario func(*simulation) error) (traceHa
 		}
 	}()
 	cryptotest.SetGlobalRandom(r.t, seed)
-	s := &simulation{ctx: r.t.Context(), dir: dir, counts: &r.counts, base: runtime.Config{Metrics: r.metrics}}
+	s := &simulation{ctx: r.t.Context(), dir: dir, counts: &r.counts, base: shipped.Config{Metrics: r.metrics}}
 	s.scheduler = &scheduler{rng: rand.New(rand.NewPCG(seed, 0))}
 	if *printTrace {
 		s.out = os.Stdout

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/replicate/peer/ask"
@@ -32,7 +32,7 @@ type simulation struct {
 	counts *counts
 
 	// Drawn from the seed.
-	base          runtime.Config
+	base          shipped.Config
 	hazards       hazards
 	healAt        time.Duration
 	latency       time.Duration
@@ -126,12 +126,12 @@ func (s *simulation) draw() {
 	s.hazards = drawHazards(rng)
 	s.healAt = pick(rng, 8*election, 12*election, 24*election)
 	s.latency = pick(rng, heartbeat/100, heartbeat/10, heartbeat/3)
-	for task := range runtime.TaskWatch { // drawReaders has the others
+	for task := range shipped.TaskWatch { // drawReaders has the others
 		s.taskDelay[task] = pick(rng, heartbeat/100, heartbeat/10, heartbeat/2)
 	}
-	s.taskDelay[runtime.TaskReplicate] /= 4
-	s.taskDelay[runtime.TaskPropose] /= 8
-	s.taskDelay[runtime.TaskForward] /= 8
+	s.taskDelay[shipped.TaskReplicate] /= 4
+	s.taskDelay[shipped.TaskPropose] /= 8
+	s.taskDelay[shipped.TaskForward] /= 8
 	c.StrictReconfig = s.chance(0.5)
 	s.origins = pick(rng, []origin{strictSluice}, []origin{olderRelease}, []origin{strictSluice, looseSluice, olderRelease})
 	s.drawPrograms()
@@ -145,7 +145,7 @@ func (s *simulation) draw() {
 	c.WALsMax, c.GuardVolumes = pick[uint](rng, 1, 3), s.chance(0.5) // with 5,000, both extend the log that is kept
 	c.SegmentBytes, c.LogBytes = pick[int64](rng, 2<<10, 16<<10), pick[int64](rng, 512, 0)
 	c.BatchLimit, c.BufferBytes = pick(rng, 2, 0, 0), pick[int64](rng, 1<<10, 0, 0)
-	c.Mailboxes = runtime.Mailboxes{
+	c.Mailboxes = shipped.Mailboxes{
 		Propose: 1 << 16, System: 1 << 16, Replicate: 1 << 16, Persist: pick(rng, 1, 2, 64), Apply: pick(rng, 1, 8),
 	}
 
@@ -189,7 +189,7 @@ func (s *simulation) running() (list []*process) {
 }
 
 // config returns the configuration that an operator would start p with.
-func (s *simulation) config(p *process) runtime.Config {
+func (s *simulation) config(p *process) shipped.Config {
 	ids := s.founders
 	if !p.founder {
 		ids = s.history.membership().all()
@@ -206,7 +206,7 @@ func (s *simulation) config(p *process) runtime.Config {
 	c.InitialCluster, c.NewCluster, c.Neighbours = strings.Join(initial, ","), p.founder, peers
 	c.AutoRepair, c.RepairTransport = true, repairTransport{p}
 	c.UnsyncedBytes = p.unsyncedMax
-	c.Network = func(ports runtime.NetworkConfig) (runtime.Network, error) {
+	c.Network = func(ports shipped.NetworkConfig) (shipped.Network, error) {
 		p.ports = ports
 		return transport{p}, nil
 	}

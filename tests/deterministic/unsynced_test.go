@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime"
+	shipped "sluice/runtime/member"
 )
 
 // This file has the faults and checks for entries that a member applies before its own sync.
@@ -14,8 +14,8 @@ import (
 const entryOverhead = 128
 
 // volumeTasks are all that wait for a member's volume.
-var volumeTasks = []runtime.Task{
-	runtime.TaskPersist, runtime.TaskReread, runtime.TaskCommit, runtime.TaskFlush, runtime.TaskSnapshot,
+var volumeTasks = []shipped.Task{
+	shipped.TaskPersist, shipped.TaskReread, shipped.TaskCommit, shipped.TaskFlush, shipped.TaskSnapshot,
 }
 
 // unsyncedBytes returns the --raft-unsynced-bytes of a process that is starting. Members differ, and so do restarts.
@@ -29,8 +29,8 @@ func (s *simulation) unsyncedBytes() int64 {
 // stallUnderLoad stalls the log, or the whole volume, while clients write. It returns a time within the stall.
 func (p *process) stallUnderLoad() time.Duration {
 	s := p.sim
-	p.stall(pick(s.rng, volumeTasks, []runtime.Task{runtime.TaskPersist, runtime.TaskFlush, runtime.TaskSnapshot})...)
-	length := max(p.stalled[runtime.TaskPersist]-s.now, 0)
+	p.stall(pick(s.rng, volumeTasks, []shipped.Task{shipped.TaskPersist, shipped.TaskFlush, shipped.TaskSnapshot})...)
+	length := max(p.stalled[shipped.TaskPersist]-s.now, 0)
 	for range 1 + s.rng.IntN(6) {
 		s.after(s.upTo(length), func() { p.write(pick(s.rng, 1, 3)) })
 	}
@@ -72,7 +72,7 @@ func (p *process) writeInIsolation() {
 	}
 	s.after(s.upTo(pick(s.rng, 0, 0, heartbeat, 3*election)), func() {
 		until := min(back+s.upTo(2*election), s.healAt)
-		p.stalled[runtime.TaskPersist], p.stalled[runtime.TaskFlush] = until, s.healAt
+		p.stalled[shipped.TaskPersist], p.stalled[shipped.TaskFlush] = until, s.healAt
 	})
 	s.after(back-s.now, func() {
 		p.slowDown()

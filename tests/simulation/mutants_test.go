@@ -69,12 +69,12 @@ func mutants() []mutant {
 	}, {
 		name: "a leader renews from the state of its earlier term", breaks: leaseLives,
 		changes: []mutation.Change{{
-			File: "runtime/adapters.go", Old: "term != 0 && s.m.replicate.LeaderTerm() == term",
+			File: "runtime/member/adapters.go", Old: "term != 0 && s.m.replicate.LeaderTerm() == term",
 			New: "s.m.replicate.LeaderTerm() != 0",
 		}},
 	}, {
 		name: "a lease's keys do not wait for announced puts", breaks: linearizable, seed: 1,
-		changes: []mutation.Change{{File: "runtime/facade.go", Old: "m.Applied(term, index)", New: "m.Applied(term, index*0)"}},
+		changes: []mutation.Change{{File: "runtime/member/facade.go", Old: "m.Applied(term, index)", New: "m.Applied(term, index*0)"}},
 	}, {
 		name: "the changes of leases are announced", breaks: linearizable, seed: 1,
 		changes: []mutation.Change{{

@@ -23,7 +23,7 @@ import (
 	"sluice/stages/replicate/peer/ask"
 )
 
-// Config describes the member to open. Fields without a comment mean the same as in runtime.Config.
+// Config describes the member to open. Fields without a comment mean the same as in member.Config.
 type Config struct {
 	Name                string
 	AdvertisePeerURLs   []string

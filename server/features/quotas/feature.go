@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"sluice/internal/gates"
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
 	"sluice/server/admin"
@@ -35,7 +35,7 @@ var Feature = daemon.Feature{
 	Attach:   attach,
 }
 
-// prefixes implements runtime.Prefixes.
+// prefixes implements member.Prefixes.
 type prefixes struct {
 	*quota.Guard
 	*usage.Monitor
@@ -52,7 +52,7 @@ func attach(h *daemon.Host) (daemon.Hooks, error) {
 	}}, nil
 }
 
-func (p *prefixes) build(m *runtime.Member, env worker.Env, next system.Proposer) runtime.Prefixes {
+func (p *prefixes) build(m *member.Member, env worker.Env, next system.Proposer) member.Prefixes {
 	read := func(read func(*apply.View)) {
 		view := m.View()
 		defer view.Release()

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/conn/transport"
 	"sluice/server/rpc"
 	"sluice/server/rpc/response"
@@ -36,15 +36,15 @@ func TestMain(m *testing.M) {
 const patience = wait.Limit
 
 // sizes are the capacities that every trap is tried with.
-var sizes = map[string]runtime.Mailboxes{
+var sizes = map[string]member.Mailboxes{
 	"default": {},
 	"size 1":  {Propose: 1, System: 1, Replicate: 1, Persist: 1, Apply: 1, Watch: 1, Expire: 1, Backend: 1},
 }
 
 // served is a member and its gRPC services on a port of its own.
 type served struct {
-	*runtime.Member
-	cfg     runtime.Config
+	*member.Member
+	cfg     member.Config
 	address string
 	pool    *response.PoisonPool
 	server  *rpc.Server
@@ -53,10 +53,10 @@ type served struct {
 }
 
 // serve starts a member whose buffers are poisoned, until the test ends.
-func serve(t *testing.T, boxes runtime.Mailboxes, change func(*runtime.Config, *rpc.Config)) *served {
+func serve(t *testing.T, boxes member.Mailboxes, change func(*member.Config, *rpc.Config)) *served {
 	t.Helper()
 	s := &served{pool: response.NewPoisonPool(), ended: make(chan error, 1)}
-	s.cfg = runtime.Config{
+	s.cfg = member.Config{
 		Name: "m1", DataDir: filepath.Join(t.TempDir(), "data"), InitialCluster: "m1=http://127.0.0.1:2",
 		AdvertiseClientURLs: []string{"http://127.0.0.1:1"}, AdvertisePeerURLs: []string{"http://127.0.0.1:2"},
 		InitialClusterToken: "etcd-cluster", NewCluster: true, Heartbeat: 100 * time.Millisecond, Election: time.Second,
@@ -69,7 +69,7 @@ func serve(t *testing.T, boxes runtime.Mailboxes, change func(*runtime.Config, *
 		change(&s.cfg, &services)
 	}
 	var err error
-	if s.Member, err = runtime.New(context.Background(), s.cfg); err != nil {
+	if s.Member, err = member.New(context.Background(), s.cfg); err != nil {
 		t.Fatal(err)
 	}
 	s.Start(context.Background())

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/rpc"
 )
 
@@ -269,7 +269,7 @@ func TestPoisonedBuffers(t *testing.T) {
 	const clients, steps = 6, 150
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, boxes, func(c *runtime.Config, r *rpc.Config) {
+			s := serve(t, boxes, func(c *member.Config, r *rpc.Config) {
 				c.ValueCacheBytes, c.WindowBytes, c.SnapshotCount = 1<<20, 1<<20, 200 // values from memory and from the file
 				r.ReadBudgetBytes = 1 << 20
 			})

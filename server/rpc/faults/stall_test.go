@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/rpc"
 	"sluice/tests/testkit/need"
 )
@@ -197,7 +197,7 @@ func TestGrowthWhileClientsStall(t *testing.T) {
 	const keys, more = 60, 200 // 6 MB, then 20 MB
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, boxes, func(c *runtime.Config, _ *rpc.Config) {
+			s := serve(t, boxes, func(c *member.Config, _ *rpc.Config) {
 				c.MappingBytes, c.ValueCacheBytes, c.WindowBytes = 1<<20, 1<<10, 1<<20 // values are read from the file
 			})
 			db := newStore(t, s, keys)
@@ -233,7 +233,7 @@ func TestDefragmentationWhileClientsStall(t *testing.T) {
 	const keys, more = 60, 100
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, boxes, func(c *runtime.Config, _ *rpc.Config) { c.ValueCacheBytes, c.WindowBytes = 1<<10, 1<<20 })
+			s := serve(t, boxes, func(c *member.Config, _ *rpc.Config) { c.ValueCacheBytes, c.WindowBytes = 1<<10, 1<<20 })
 			db := newStore(t, s, keys)
 			clients := stall(t, s, keys, true)
 			maintenance := etcdserverpb.NewMaintenanceClient(s.dial(t))

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc"
 
-	"sluice/runtime"
+	"sluice/runtime/member"
 	"sluice/server/rpc"
 	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/wait"
@@ -76,7 +76,7 @@ func newStore(t *testing.T, s *served, n int) *store {
 func TestGrowthWhileDownloadStalls(t *testing.T) {
 	const keys, more = 60, 200
 	core, logs := observer.New(zap.WarnLevel)
-	s := serve(t, runtime.Mailboxes{}, func(c *runtime.Config, r *rpc.Config) {
+	s := serve(t, member.Mailboxes{}, func(c *member.Config, r *rpc.Config) {
 		c.MappingBytes, c.ValueCacheBytes = 1<<20, 1<<10
 		r.ReadStall, r.Logger = 200*time.Millisecond, zap.New(core)
 	})

@@ -1,0 +1,28 @@
+package member
+
+import (
+	"sluice/internal/pacer"
+	"sluice/mailbox"
+	"sluice/runtime/workers/space"
+	"sluice/stages/apply/backend"
+	"sluice/tracing"
+)
+
+// pacing is a member's pacer, with its gate.
+type pacing struct {
+	*pacer.Pacer
+	gate mailbox.Gate
+	// database is set before any job can begin.
+	database *backend.Backend
+}
+
+// newPacing returns a pacer that keeps an eighth of the quota and the volumes' reserves out of reach.
+func newPacing(quotaBytes int64, volumes *space.Volumes) *pacing {
+	p := &pacing{}
+	cfg := pacer.Config{Now: tracing.Clock, Waiting: p.gate.Add, RoomBytes: volumes.Room}
+	if quotaBytes > 0 {
+		cfg.QuotaRoomBytes = func() int64 { return quotaBytes/8*7 - p.database.Occupied() }
+	}
+	p.Pacer = pacer.New(cfg)
+	return p
+}
