@@ -25,18 +25,18 @@ import (
 type replicatePersist struct{ m *Member }
 
 func (e replicatePersist) Append(a replicate.Append) error {
-	return e.m.persistIn.Sender(mailbox.Refuse).Send(e.m.loops.ctx, persist.Append(a))
+	return e.m.persistIn.Sender(mailbox.Refuse).Send(e.m.loops.Context(), persist.Append(a))
 }
 
 func (e replicatePersist) Checkpoint(c replicate.Checkpoint) error {
-	return e.m.persistIn.Sender(mailbox.Refuse).Send(e.m.loops.ctx, persist.Checkpoint(c))
+	return e.m.persistIn.Sender(mailbox.Refuse).Send(e.m.loops.Context(), persist.Checkpoint(c))
 }
 
 // replicateReader is replicate's edge to the reader of the log's segments: one order is out at most.
 type replicateReader struct{ m *Member }
 
 func (e replicateReader) Reread(r replicate.Reread) error {
-	return e.m.rereading.Sender(mailbox.Refuse).Send(e.m.loops.ctx, persist.Reread(r))
+	return e.m.rereading.Sender(mailbox.Refuse).Send(e.m.loops.Context(), persist.Reread(r))
 }
 
 // persistOut is persist's way back.
@@ -56,11 +56,11 @@ func (e persistOut) Reread(r persist.Rereadings) { e.m.replicate.Reread(replicat
 type replicateApply struct{ m *Member }
 
 func (e replicateApply) Apply(b replicate.Batch) error {
-	return e.m.applyIn.Sender(mailbox.Refuse).Send(e.m.loops.ctx, apply.Batch(b))
+	return e.m.applyIn.Sender(mailbox.Refuse).Send(e.m.loops.Context(), apply.Batch(b))
 }
 
 func (e replicateApply) Install(i replicate.Install) error {
-	return e.m.applyIn.Sender(mailbox.Refuse).Send(e.m.loops.ctx, apply.Install(i))
+	return e.m.applyIn.Sender(mailbox.Refuse).Send(e.m.loops.Context(), apply.Install(i))
 }
 
 func (e replicateApply) WantSnapshot()              { e.m.snapshots.Request() }
@@ -170,7 +170,7 @@ func (s standing) Follows() bool {
 // Revoke takes all or nothing: one message, so that the pace does not hang on the mailbox's size.
 func (e expireOut) Revoke(term uint64, ids []int64) int {
 	order := leases.Revocation{Term: term, Leases: slices.Clone(ids)}
-	if e.m.revoking.Sender(mailbox.Refuse).Send(e.m.loops.ctx, order) != nil {
+	if e.m.revoking.Sender(mailbox.Refuse).Send(e.m.loops.Context(), order) != nil {
 		return 0
 	}
 	return len(ids)
@@ -178,7 +178,7 @@ func (e expireOut) Revoke(term uint64, ids []int64) int {
 
 func (e expireOut) Checkpoint(term uint64, cps []expire.Checkpoint) bool {
 	order := leases.Revocation{Term: term, Checkpoints: cps}
-	return e.m.revoking.Sender(mailbox.Refuse).Send(e.m.loops.ctx, order) == nil
+	return e.m.revoking.Sender(mailbox.Refuse).Send(e.m.loops.Context(), order) == nil
 }
 
 func (e expireOut) Barrier(ctx context.Context) error {

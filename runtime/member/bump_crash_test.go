@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/runtime"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
@@ -132,12 +133,11 @@ func applyRemovalsOnly(t *testing.T, cfg Config) {
 		t.Fatal(err)
 	}
 	m.backend.Follow(nil) // a real forced start builds no replicate stage, and has synced all entries
-	loops := newSupervisor(t.Context())
-	loops.db = m.backend
-	loops.run("backend", m.backend.Run)
+	loops := runtime.NewSupervisor(t.Context(), m.backend)
+	loops.Run("backend", m.backend.Run)
 	err := replayAlone(loops, m, m.boot.Entries)
-	loops.cancel(nil)
-	loops.loops.Wait()
+	loops.Cancel(nil)
+	loops.Wait()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/runtime"
 	"sluice/runtime/workers/leadership"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
@@ -234,7 +235,7 @@ func (c *cluster) kill(i int) {
 	m := c.members[i]
 	c.members[i] = nil
 	c.reachable.Delete(c.configs[i].AdvertisePeerURLs[0])
-	m.loops.cancel(&StageError{Stage: "test", Err: errKilled})
+	m.loops.Cancel(&runtime.StageError{Stage: "test", Err: errKilled})
 	if err := m.Stop(context.Background()); !errors.Is(err, errKilled) {
 		c.t.Errorf("the killed member %d: %v", i, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/runtime"
 	"sluice/stages/propose"
 )
 
@@ -53,7 +54,7 @@ func (w *writer) check(t *testing.T, m *Member) {
 
 // failing runs writers against a member until something that arm did has stopped it, and returns how it
 // ended. Then it looks whether the next life, on a sound disk, has all that was acknowledged.
-func failing(t *testing.T, cfg Config, disk *faultyDisk, arm func(m *Member)) *StageError {
+func failing(t *testing.T, cfg Config, disk *faultyDisk, arm func(m *Member)) *runtime.StageError {
 	t.Helper()
 	m := run(t, cfg)
 	writers := []*writer{{key: "a"}, {key: "b"}, {key: "c"}, {key: "d"}}
@@ -82,7 +83,7 @@ func failing(t *testing.T, cfg Config, disk *faultyDisk, arm func(m *Member)) *S
 	if _, err := m.Propose(t.Context(), request("late", "v"), propose.System); !errors.Is(err, propose.ErrStopped) {
 		t.Errorf("a put after the failure: %v", err)
 	}
-	var failure *StageError
+	var failure *runtime.StageError
 	if err := m.Stop(t.Context()); !errors.As(err, &failure) {
 		t.Fatalf("Stop: %v, want a StageError", err)
 	}

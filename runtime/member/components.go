@@ -65,7 +65,7 @@ func (m *Member) buildSafeguards(out system.Proposer) {
 func (m *Member) buildRaftWorkers() {
 	m.leadership = leadership.New(m.env, leadership.Config{
 		Raft: m.replicate, Network: &m.net, Removed: m.removed, TickAdvance: m.cfg.TickAdvance,
-		Fenced: m.fence.Fenced, Board: m.workers.Board, Lifetime: func() context.Context { return m.loops.ctx },
+		Fenced: m.fence.Fenced, Board: m.workers.Board, Lifetime: func() context.Context { return m.loops.Context() },
 		Space:    func() *announce.Space { return m.space.LastStatus() }, // these two are built later
 		Stall:    func() time.Duration { return m.disk.Stall() },
 		Handover: m.cfg.SlowLeaderHandover,

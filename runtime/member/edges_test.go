@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"sluice/mailbox"
+	"sluice/runtime"
 )
 
 // circle returns a circle of edges that may wait, nil when there is none.
-func circle(edges []Edge) []string {
+func circle(edges []runtime.Edge) []string {
 	next := map[string][]string{}
 	for _, e := range edges {
 		if e.Full == mailbox.Wait && !e.Reserved {
@@ -56,8 +57,8 @@ func TestWaitingEdgesFormNoCircle(t *testing.T) {
 
 // The test above finds a circle when there is one.
 func TestCircleIsFound(t *testing.T) {
-	planted := append(Edges(), Edge{From: "watch", To: "propose", Full: mailbox.Wait},
-		Edge{From: "replicate", To: "apply", Full: mailbox.Wait})
+	planted := append(Edges(), runtime.Edge{From: "watch", To: "propose", Full: mailbox.Wait},
+		runtime.Edge{From: "replicate", To: "apply", Full: mailbox.Wait})
 	if circle(planted) == nil {
 		t.Error("propose -> replicate -> apply -> watch -> propose was not found")
 	}

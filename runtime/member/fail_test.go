@@ -102,7 +102,7 @@ func TestStagePanics(t *testing.T) {
 			return nil
 		},
 		"any": func(m *Member) error {
-			m.loops.run("any", func(context.Context) error { panic(errors.New("any value")) })
+			m.loops.Run("any", func(context.Context) error { panic(errors.New("any value")) })
 			return nil
 		},
 	} {

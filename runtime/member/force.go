@@ -12,6 +12,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/mailbox"
+	"sluice/runtime"
 	"sluice/runtime/backup/archive"
 	"sluice/runtime/backup/archive/saved"
 	"sluice/runtime/backup/restorable"
@@ -68,9 +69,8 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 	glance, cancel := context.WithTimeout(ctx, restorable.GlanceMax)
 	defer cancel()
 	states, unlisted := m.cfg.places().States(glance)
-	loops := newSupervisor(ctx)
-	loops.db = m.backend
-	loops.run("backend", m.backend.Run)
+	loops := runtime.NewSupervisor(ctx, m.backend)
+	loops.Run("backend", m.backend.Run)
 	err := replayAlone(loops, m, m.boot.Entries)
 	if err == nil {
 		view := m.apply.View()
@@ -82,13 +82,13 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 			revision, restorable.PassedOver(revision, states, unlisted)))
 		highest, _ := saved.Latest(states) // clients may have seen its revision, even if it is not the newest
 		next := restore.NextRevision(max(revision, highest.Revision), time.Now())
-		err = m.boot.BumpRevision(loops.ctx, revision, next, table)
+		err = m.boot.BumpRevision(loops.Context(), revision, next, table)
 	}
-	if failure := loops.err(); failure != nil {
+	if failure := loops.Err(); failure != nil {
 		err = failure
 	}
-	loops.cancel(errors.New("the forced start has ended"))
-	loops.loops.Wait()
+	loops.Cancel(errors.New("the forced start has ended"))
+	loops.Wait()
 	return err
 }
 
@@ -103,21 +103,21 @@ func forgottenForce(set bool, mark string, table func() *members.Table) func() [
 }
 
 // replayAlone applies committed entries and makes their effect durable. It ends the apply stage.
-func replayAlone(loops *supervisor, m *Member, entries []*raftpb.Entry) error {
-	loops.run("apply", m.apply.Run)
-	loops.run("apply-flusher", m.apply.RunFlusher)
+func replayAlone(loops *runtime.Supervisor, m *Member, entries []*raftpb.Entry) error {
+	loops.Run("apply", m.apply.Run)
+	loops.Run("apply-flusher", m.apply.RunFlusher)
 	for batch := range slices.Chunk(entries, replayEntriesMax) {
-		if err := m.applyIn.Sender(mailbox.Wait).Send(loops.ctx, apply.Batch{Entries: batch}); err != nil {
+		if err := m.applyIn.Sender(mailbox.Wait).Send(loops.Context(), apply.Batch{Entries: batch}); err != nil {
 			return err
 		}
 	}
 	m.applyIn.Close()
 	for _, name := range []string{"apply", "apply-flusher"} {
-		if err := loops.await(loops.ctx, name); err != nil {
+		if err := loops.Await(loops.Context(), name); err != nil {
 			return err
 		}
 	}
-	return context.Cause(loops.ctx)
+	return context.Cause(loops.Context())
 }
 
 // discardApplied is the output of an apply stage that runs without the others.

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/runtime"
 	"sluice/stages/persist/snap"
 	"sluice/stages/replicate/peer"
 	"sluice/tests/testkit/bubble"
@@ -186,7 +187,7 @@ func (c *cluster) die(i int, d *death) {
 	m := c.members[i]
 	c.members[i] = nil
 	c.reachable.Delete(c.configs[i].AdvertisePeerURLs[0])
-	m.loops.cancel(&StageError{Stage: "test", Err: errKilled})
+	m.loops.Cancel(&runtime.StageError{Stage: "test", Err: errKilled})
 	close(d.killed)
 	if err := m.Stop(context.Background()); !errors.Is(err, errKilled) {
 		c.t.Errorf("the killed member %d: %v", i, err)

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/runtime"
 	"sluice/runtime/acts"
 	"sluice/runtime/address"
 	"sluice/runtime/reconfig"
@@ -111,7 +112,7 @@ type Member struct {
 	removed worker.Signal // this member was removed from the cluster
 	noSpace worker.Signal // a write exceeded the quota
 
-	loops   *supervisor
+	loops   *runtime.Supervisor
 	applied *appliedIndex
 	stored  storedIndex
 	backlog atomic.Int64  // bytes appended but not applied; replicate writes it, the space guard reads it
@@ -347,8 +348,7 @@ func (m *Member) buildReaders(view *apply.View, adjust func(*watch.Config)) {
 // Start runs the stages from the far end. ctx is the member's life: its end is the hard stop, Stop is the
 // orderly one.
 func (m *Member) Start(ctx context.Context) {
-	m.loops = newSupervisor(ctx)
-	m.loops.db = m.backend
+	m.loops = runtime.NewSupervisor(ctx, m.backend)
 	clear(m.boot.Entries) // Raft's log has its own references, which it drops as it is cut
 	loops := append(stageLoops(), workerLoops()...)
 	if m.net.outer != nil {
@@ -363,7 +363,7 @@ func (m *Member) Start(ctx context.Context) {
 // failed begins the stop when a stage has failed or ctx has ended.
 func (m *Member) failed() {
 	select {
-	case <-m.loops.ctx.Done():
+	case <-m.loops.Context().Done():
 		m.beginStop()
 		m.propose.Abandon()
 	case <-m.stopping:
@@ -396,23 +396,23 @@ func (m *Member) end(ctx context.Context) error {
 	}
 	err := m.drain(ctx)
 	keep := "backend" // it ends with its Close
-	if err != nil || m.loops.err() != nil {
-		m.loops.cancel(errors.New("the member is stopped"))
+	if err != nil || m.loops.Err() != nil {
+		m.loops.Cancel(errors.New("the member is stopped"))
 		keep = ""
 	}
 	m.propose.Abandon()
-	stuck := m.loops.settle(m.patience, keep)
+	stuck := m.loops.Settle(m.patience, keep)
 	if !slices.ContainsFunc(stuck, holdsDatabase) {
 		m.apply.Close()
-		if closed := m.backend.Close(); err == nil && closed != nil && m.loops.err() == nil {
+		if closed := m.backend.Close(); err == nil && closed != nil && m.loops.Err() == nil {
 			err = closed
 		}
 	}
 	if len(stuck) == 0 {
-		m.loops.loops.Wait()
+		m.loops.Wait()
 		if m.cfg.AwaitReaders {
 			var timeout <-chan time.Time
-			if m.loops.err() != nil { // a loop that failed may never release its view
+			if m.loops.Err() != nil { // a loop that failed may never release its view
 				timeout = time.After(m.patience)
 			}
 			select {
@@ -421,12 +421,12 @@ func (m *Member) end(ctx context.Context) error {
 			}
 		}
 	} else {
-		err = &StageError{Stage: stuck[0], Err: fmt.Errorf("%w: %s", ErrStuck, strings.Join(stuck, ", "))}
+		err = &runtime.StageError{Stage: stuck[0], Err: fmt.Errorf("%w: %s", ErrStuck, strings.Join(stuck, ", "))}
 	}
-	if failure := m.loops.err(); failure != nil {
+	if failure := m.loops.Err(); failure != nil {
 		return failure
 	}
-	m.loops.cancel(nil)
+	m.loops.Cancel(nil)
 	return err
 }
 
@@ -442,7 +442,7 @@ var ErrStuck = errors.New("shutdown timed out waiting for disk I/O")
 func (m *Member) drain(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(m.loops.ctx, cancel) // a failed stage will not drain
+	stop := context.AfterFunc(m.loops.Context(), cancel) // a failed stage will not drain
 	defer stop()
 	for _, step := range []struct {
 		close func()
@@ -460,15 +460,15 @@ func (m *Member) drain(ctx context.Context) error {
 		{m.workers.CloseArchive, "archive"},
 	} {
 		step.close()
-		if err := m.loops.await(ctx, step.loop); err != nil {
+		if err := m.loops.Await(ctx, step.loop); err != nil {
 			return err
 		}
 	}
-	if m.loops.ctx.Err() != nil { // a member that has failed writes nothing more
+	if m.loops.Context().Err() != nil { // a member that has failed writes nothing more
 		return nil
 	}
 	if err := m.backend.PrepareRestart(ctx); err != nil {
-		return &StageError{Stage: "backend", Err: fmt.Errorf("drain: %w", err)}
+		return &runtime.StageError{Stage: "backend", Err: fmt.Errorf("drain: %w", err)}
 	}
 	return nil
 }
@@ -493,7 +493,7 @@ func (m *Member) Err() error {
 	if m.loops == nil {
 		return nil
 	}
-	return m.loops.err()
+	return m.loops.Err()
 }
 
 // mailboxes are all inboxes and the queues towards the other members there are now, for meters.

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/repair"
@@ -94,7 +95,7 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 	if err != nil {
 		return nil, err
 	}
-	m.loops = newSupervisor(ctx) // the edges use its context
+	m.loops = runtime.NewSupervisor(ctx, nil) // the edges use its context
 	m.backend.SetManual(func(ctx context.Context) error { return m.apply.Step(ctx, apply.InputBackend) })
 	s := &Stepped{m: m, reader: m.boot.WAL.Reader(), clock: new(m.meters.clock)}
 	m.meters.clock = func() int64 { return (*s.clock)() }
@@ -235,7 +236,7 @@ func (s *Stepped) PassScrub() error {
 
 // Kill releases the member's files without writing buffered data, like the death of its process.
 func (s *Stepped) Kill() {
-	s.m.loops.cancel(nil)
+	s.m.loops.Cancel(nil)
 	if s.m.snapshots != nil {
 		s.m.snapshots.Close()
 	}

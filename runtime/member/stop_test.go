@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice/mailbox"
+	"sluice/runtime"
 	"sluice/runtime/workers/leases"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
@@ -209,7 +210,7 @@ func TestStopWhileDiskStalls(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		err := m.Stop(ctx)
-		var stage *StageError
+		var stage *runtime.StageError
 		if !errors.Is(err, ErrStuck) || !errors.As(err, &stage) || !strings.Contains(err.Error(), "persist") {
 			t.Errorf("Stop: %v", err)
 		}
@@ -217,7 +218,7 @@ func TestStopWhileDiskStalls(t *testing.T) {
 			t.Errorf("the waiting put: %v", err)
 		}
 		release()
-		m.loops.loops.Wait()
+		m.loops.Wait()
 		m = run(t, cfg)
 		if get(m, "before") != "v" {
 			t.Error("an acknowledged key is lost")
@@ -248,7 +249,7 @@ func TestStopBeforeReady(t *testing.T) {
 		default:
 		}
 		release()
-		m.loops.loops.Wait()
+		m.loops.Wait()
 		m = run(t, cfg)
 		put(t, m, "k", "v")
 		stop(t, m)

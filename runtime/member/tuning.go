@@ -28,10 +28,10 @@ func (m *Member) settings() []settings.Setting {
 			bindSetter("batch-persist-bytes", m.persist.SetBatchBytes),
 			bindSetter("batch-persist-linger", m.persist.SetLinger),
 			bindCopy("raft-unsynced-bytes", m.cfg.UnsyncedBytes, func(n int64) {
-				_ = m.replicate.SetUnsyncedBytesMax(m.loops.ctx, n) // fails only when the member is stopping
+				_ = m.replicate.SetUnsyncedBytesMax(m.loops.Context(), n) // fails only when the member is stopping
 			}),
 			bindCopy("revoke-rate", m.cfg.RevokesPerSecond, func(n int) {
-				_ = m.expire.SetRevokeRate(m.loops.ctx, n) // fails only when the member is stopping
+				_ = m.expire.SetRevokeRate(m.loops.Context(), n) // fails only when the member is stopping
 			}),
 		},
 	)
@@ -134,7 +134,7 @@ func creditSettings(m *Member) []settings.Setting {
 	uncommitted := func() int64 { return m.propose.Limits().UncommittedBytes }
 	resize := func() {
 		// Resize fails only when the member is stopping, and then the limits no longer matter.
-		_ = m.replicate.Resize(m.loops.ctx, replicate.Room{
+		_ = m.replicate.Resize(m.loops.Context(), replicate.Room{
 			PersistCredits: persistCredits(), ApplyCredits: applyCredits(), BacklogBytes: uncommitted(),
 		})
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sluice/internal/condition"
-	"sluice/mailbox"
+	"sluice/runtime"
 	"sluice/runtime/start/join"
 	"sluice/stages/watch"
 )
@@ -18,7 +18,7 @@ type loop struct {
 	name  string
 	run   func(*Member) runFunc         // nil for a goroutine that its stage starts
 	pool  func(*Member) []*watch.Worker // instead of run, for several goroutines with the same edges
-	sends []Edge                        // without From
+	sends []runtime.Edge                // without From
 	// finding is how an operator hears that a worker cannot do its job. A stage needs none: it stops the member.
 	finding condition.Kind
 }
@@ -29,32 +29,18 @@ const stops = condition.Unreachable
 func (l loop) start(m *Member) {
 	switch {
 	case l.run != nil:
-		m.loops.run(l.name, l.run(m))
+		m.loops.Run(l.name, l.run(m))
 	case l.pool != nil:
 		for _, w := range l.pool(m) {
-			m.loops.run(w.Name(), w.Run)
+			m.loops.Run(w.Name(), w.Run)
 		}
 	}
 }
 
-// blocking is an edge whose sender waits for the receiver. Blocking edges must not form a cycle.
-func blocking(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Wait} }
-
-// reserved is an edge that always has room, because the sender holds a credit or responds to a request.
-func reserved(to, what string) Edge {
-	return Edge{To: to, What: what, Full: mailbox.Refuse, Reserved: true}
+// stage is the row of one of the six stages, which package runtime declares.
+func stage(s runtime.Stage, run func(*Member) runFunc) loop {
+	return loop{name: s.Name, run: run, sends: s.Sends}
 }
-
-// reservedOrDropped is a reserved edge that duplicates could fill. The message is then dropped and counted.
-func reservedOrDropped(to, what string) Edge {
-	return Edge{To: to, What: what, Full: mailbox.Drop, Reserved: true}
-}
-
-// refusable is an edge whose sender handles a full mailbox itself.
-func refusable(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Refuse} }
-
-// latest is an edge on which a new message replaces the pending one.
-func latest(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Latest} }
 
 // The table of loops has three parts, which Member.Start runs in this order: stageLoops, workerLoops and networkLoops.
 // It lists the loops that the member supervises, not every goroutine of the process:
@@ -63,82 +49,86 @@ func latest(to, what string) Edge { return Edge{To: to, What: what, Full: mailbo
 //   - server/daemon starts what does not touch the stages: the listeners, the tracer, the count of file descriptors and
 //     the Hooks.Run of each optional feature.
 
-// stageLoops returns the stages, whose rows are in stages.go, and the loops that serve them. They are in start order,
-// from the end of the pipeline to its beginning.
+// stageLoops returns the stages and the loops that serve them. They are in start order, from the end of the
+// pipeline to its beginning.
 func stageLoops() []loop {
 	return []loop{
-		{name: "backend", run: func(m *Member) runFunc { return m.backend.Run }, sends: []Edge{
-			latest("apply", "requests to seal"),
+		{name: "backend", run: func(m *Member) runFunc { return m.backend.Run }, sends: []runtime.Edge{
+			runtime.Latest("apply", "requests to seal"),
 		}},
-		{name: "backend-defrag", sends: []Edge{
-			blocking("backend", "copy rounds, the switch to the new file"),
+		{name: "backend-defrag", sends: []runtime.Edge{
+			runtime.Blocking("backend", "copy rounds, the switch to the new file"),
 		}},
-		watchStage(),
-		{name: "watch-catchup", pool: func(m *Member) []*watch.Worker { return m.watch.Workers() }, sends: []Edge{
-			blocking("watch", "scanned history"),
+		stage(runtime.Watch(), func(m *Member) runFunc { return m.watch.Run }),
+		{name: "watch-catchup", pool: func(m *Member) []*watch.Worker { return m.watch.Workers() }, sends: []runtime.Edge{
+			runtime.Blocking("watch", "scanned history"),
 		}},
-		expireStage(),
-		{name: "expire-confirmer", run: func(m *Member) runFunc { return m.expire.Confirmer().Run }, sends: []Edge{
-			blocking("propose", "read barriers"),
-			blocking("expire", "confirmations"),
+		stage(runtime.Expire(), func(m *Member) runFunc { return m.expire.Run }),
+		{name: "expire-confirmer", run: func(m *Member) runFunc { return m.expire.Confirmer().Run }, sends: []runtime.Edge{
+			runtime.Blocking("propose", "read barriers"),
+			runtime.Blocking("expire", "confirmations"),
 		}},
-		{name: "revoker", run: func(m *Member) runFunc { return m.revoker.Run }, sends: []Edge{
-			blocking("propose", "revocations, lease checkpoints"),
+		{name: "revoker", run: func(m *Member) runFunc { return m.revoker.Run }, sends: []runtime.Edge{
+			runtime.Blocking("propose", "revocations, lease checkpoints"),
 		}},
-		{name: "archive", run: func(m *Member) runFunc { return m.workers.RunArchive }, sends: []Edge{
-			blocking("propose", "read barriers"),
-			blocking("apply", "requests to seal"),
-			blocking("backend", "requests to pin the database"),
+		{name: "archive", run: func(m *Member) runFunc { return m.workers.RunArchive }, sends: []runtime.Edge{
+			runtime.Blocking("propose", "read barriers"),
+			runtime.Blocking("apply", "requests to seal"),
+			runtime.Blocking("backend", "requests to pin the database"),
 		}},
-		applyStage(),
-		{name: "apply-compactor", run: func(m *Member) runFunc { return m.apply.RunCompactor }, sends: []Edge{
-			blocking("apply", "deletions"),
+		stage(runtime.Apply(), func(m *Member) runFunc { return m.apply.Run }),
+		{name: "apply-compactor", run: func(m *Member) runFunc { return m.apply.RunCompactor }, sends: []runtime.Edge{
+			runtime.Blocking("apply", "deletions"),
 		}},
-		{name: "apply-flusher", run: func(m *Member) runFunc { return m.apply.RunFlusher }, sends: []Edge{
-			blocking("backend", "flushes"),
-			blocking("apply", "completed flushes"),
+		{name: "apply-flusher", run: func(m *Member) runFunc { return m.apply.RunFlusher }, sends: []runtime.Edge{
+			runtime.Blocking("backend", "flushes"),
+			runtime.Blocking("apply", "completed flushes"),
 		}},
-		{name: "apply-recaller", run: func(m *Member) runFunc { return m.apply.RunRecaller }, sends: []Edge{
-			blocking("apply", "loaded values"),
+		{name: "apply-recaller", run: func(m *Member) runFunc { return m.apply.RunRecaller }, sends: []runtime.Edge{
+			runtime.Blocking("apply", "loaded values"),
 		}},
-		persistStage(),
+		stage(runtime.Persist(), func(m *Member) runFunc { return m.persist.Run }),
 		{name: "persist-prepare", run: func(m *Member) runFunc { return m.persist.Prepare }},
-		{name: "persist-reader", run: func(m *Member) runFunc { return m.persist.Reread }, sends: []Edge{
-			reserved("replicate", "reread entries"),
+		{name: "persist-reader", run: func(m *Member) runFunc { return m.persist.Reread }, sends: []runtime.Edge{
+			runtime.Reserved("replicate", "reread entries"),
 		}},
 		{name: "persist-purge", run: func(m *Member) runFunc { return m.persist.Purge }},
-		replicateStage(),
-		proposeStage(),
+		stage(runtime.Replicate(), func(m *Member) runFunc {
+			return m.directory.IfRolledBack(m.replicate.Run, m.net.explainContradiction, func() uint64 {
+				return max(m.replicate.Standing().Term, m.boot.HardState.Term)
+			})
+		}),
+		stage(runtime.Propose(), func(m *Member) runFunc { return m.propose.Run }),
 	}
 }
 
 // workerLoops returns the workers that start after the stages.
 func workerLoops() []loop {
 	return []loop{
-		{name: "file-watcher", finding: stops, run: func(m *Member) runFunc { return m.watchFiles }, sends: []Edge{
-			blocking("backend", "file checks"),
+		{name: "file-watcher", finding: stops, run: func(m *Member) runFunc { return m.watchFiles }, sends: []runtime.Edge{
+			runtime.Blocking("backend", "file checks"),
 		}},
-		{name: "clock", finding: stops, run: func(m *Member) runFunc { return m.tick }, sends: []Edge{
-			latest("propose", "ticks"),
-			latest("replicate", "ticks"),
-			latest("expire", "ticks"),
-			latest("watch", "ticks"),
+		{name: "clock", finding: stops, run: func(m *Member) runFunc { return m.tick }, sends: []runtime.Edge{
+			runtime.Latest("propose", "ticks"),
+			runtime.Latest("replicate", "ticks"),
+			runtime.Latest("expire", "ticks"),
+			runtime.Latest("watch", "ticks"),
 		}},
-		{name: "alarmer", finding: condition.Alarm, run: func(m *Member) runFunc { return m.runAlarms }, sends: []Edge{
-			blocking("propose", "NOSPACE alarms"),
+		{name: "alarmer", finding: condition.Alarm, run: func(m *Member) runFunc { return m.runAlarms }, sends: []runtime.Edge{
+			runtime.Blocking("propose", "NOSPACE alarms"),
 		}},
 		{
 			name: "space-watcher", finding: condition.Volume,
 			run: func(m *Member) runFunc { return m.space.Run },
-			sends: []Edge{
-				latest("space-alarmer", "requests to review the alarm"),
+			sends: []runtime.Edge{
+				runtime.Latest("space-alarmer", "requests to review the alarm"),
 			},
 		},
 		{
 			name: "space-alarmer", finding: condition.Volume,
 			run: func(m *Member) runFunc { return m.space.RunAlarm },
-			sends: []Edge{
-				blocking("propose", "NOSPACE alarms"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "NOSPACE alarms"),
 			},
 		},
 		{name: "fence-keeper", finding: condition.Fenced, run: func(m *Member) runFunc { return m.fence.Run }},
@@ -149,35 +139,35 @@ func workerLoops() []loop {
 		{
 			name: "auto-defrag", finding: condition.Defrag,
 			run: func(m *Member) runFunc { return m.workers.RunAutoDefrag },
-			sends: []Edge{
-				blocking("propose", "read barriers, NOSPACE alarms"),
-				blocking("backend-defrag", "defragmentation requests"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "read barriers, NOSPACE alarms"),
+				runtime.Blocking("backend-defrag", "defragmentation requests"),
 			},
 		},
 		{
 			name: "auto-compact", finding: condition.EarlyCompaction,
 			run: func(m *Member) runFunc { return m.workers.AutoCompact() },
-			sends: []Edge{
-				blocking("propose", "compactions"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "compactions"),
 			},
 		},
-		{name: "compactor", finding: condition.Quota, run: func(m *Member) runFunc { return m.runCompactor }, sends: []Edge{
-			blocking("propose", "compactions"),
+		{name: "compactor", finding: condition.Quota, run: func(m *Member) runFunc { return m.runCompactor }, sends: []runtime.Edge{
+			runtime.Blocking("propose", "compactions"),
 		}},
 		{
 			name: "backups", finding: condition.Backup,
 			run: func(m *Member) runFunc { return m.workers.Backups() },
-			sends: []Edge{
-				blocking("propose", "read barriers"),
-				blocking("apply", "requests to seal"),
-				blocking("backend", "requests to pin the database"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "read barriers"),
+				runtime.Blocking("apply", "requests to seal"),
+				runtime.Blocking("backend", "requests to pin the database"),
 			},
 		},
 		{
 			name: "restore-checker", finding: condition.Unrestorable,
 			run: func(m *Member) runFunc { return m.workers.RestoreCheck() },
-			sends: []Edge{
-				blocking("propose", "read barriers"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "read barriers"),
 			},
 		},
 		{
@@ -187,74 +177,74 @@ func workerLoops() []loop {
 		{
 			name: "lease-suspender", finding: stops,
 			run: func(m *Member) runFunc { return m.suspender.Run },
-			sends: []Edge{
-				blocking("expire", "leadership changes"),
+			sends: []runtime.Edge{
+				runtime.Blocking("expire", "leadership changes"),
 			},
 		},
 		{
 			name: "step-down", finding: stops,
 			run: func(m *Member) runFunc { return m.leadership.RunStepDown },
-			sends: []Edge{
-				blocking("replicate", "leadership transfers, probes of the peers' disks"),
+			sends: []runtime.Edge{
+				runtime.Blocking("replicate", "leadership transfers, probes of the peers' disks"),
 			},
 		},
 		{
 			name: "handover", finding: stops,
 			run: func(m *Member) runFunc { return m.leadership.RunHandover },
-			sends: []Edge{
-				blocking("replicate", "leadership transfers"),
+			sends: []runtime.Edge{
+				runtime.Blocking("replicate", "leadership transfers"),
 			},
 		},
 		{
 			name: "isolation-watcher", finding: condition.NoLeader,
 			run: func(m *Member) runFunc { return m.watchIsolation },
 		},
-		{name: "publisher", finding: stops, run: guardedPublisher, sends: []Edge{
-			blocking("propose", "member attributes, cluster version"),
+		{name: "publisher", finding: stops, run: guardedPublisher, sends: []runtime.Edge{
+			runtime.Blocking("propose", "member attributes, cluster version"),
 		}},
 		{
 			name: "history-comparer", finding: condition.Fenced,
 			run: func(m *Member) runFunc { return m.comparison.Run },
-			sends: []Edge{
-				blocking("propose", "member attributes"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "member attributes"),
 			},
 		},
-		{name: "versions", finding: stops, run: func(m *Member) runFunc { return m.versions.Run }, sends: []Edge{
-			blocking("propose", "cluster version, end of a downgrade"),
+		{name: "versions", finding: stops, run: func(m *Member) runFunc { return m.versions.Run }, sends: []runtime.Edge{
+			runtime.Blocking("propose", "cluster version, end of a downgrade"),
 		}},
 		{
 			name: "corruption", finding: condition.Alarm,
 			run: func(m *Member) runFunc { return m.corruption.Run },
-			sends: []Edge{
-				blocking("propose", "read barriers, CORRUPT alarms"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "read barriers, CORRUPT alarms"),
 			},
 		},
 		{
 			name: "scrubber", finding: condition.Scrub,
 			run: func(m *Member) runFunc { return m.workers.Scrubber.Run },
-			sends: []Edge{
-				blocking("propose", "no-ops of scrub rounds"),
-				latest("scrub-reader", "slices to check"),
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "no-ops of scrub rounds"),
+				runtime.Latest("scrub-reader", "slices to check"),
 			},
 		},
 		{
 			name: "scrub-reader", finding: condition.Scrub,
 			run: func(m *Member) runFunc { return m.workers.Scrubber.RunReader },
-			sends: []Edge{
-				blocking("scrubber", "digests"),
+			sends: []runtime.Edge{
+				runtime.Blocking("scrubber", "digests"),
 			},
 		},
-		{name: "usage-sampler", finding: stops, run: func(m *Member) runFunc { return m.runPrefixes }, sends: []Edge{
-			blocking("propose", "read barriers"),
+		{name: "usage-sampler", finding: stops, run: func(m *Member) runFunc { return m.runPrefixes }, sends: []runtime.Edge{
+			runtime.Blocking("propose", "read barriers"),
 		}},
 		{name: "leaver", finding: stops, run: func(m *Member) runFunc {
 			self := m.cfg.self(m.boot.ClusterID, m.Tables().Members)
 			return m.directory.IfSuperseded(m.leadership.RunRemoval, m.ready, self.Superseded)
-		}, sends: []Edge{
-			blocking("replicate", "leadership transfers"),
+		}, sends: []runtime.Edge{
+			runtime.Blocking("replicate", "leadership transfers"),
 		}},
-		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.workers.Roles.Run }, sends: []Edge{
-			blocking("replicate", "automatic membership changes"),
+		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.workers.Roles.Run }, sends: []runtime.Edge{
+			runtime.Blocking("replicate", "automatic membership changes"),
 		}},
 	}
 }
@@ -265,8 +255,8 @@ func networkLoops() []loop {
 		{
 			name: "haste", finding: stops,
 			run: func(m *Member) runFunc { return m.leadership.RunTickAdvance },
-			sends: []Edge{
-				blocking("replicate", "election ticks"),
+			sends: []runtime.Edge{
+				runtime.Blocking("replicate", "election ticks"),
 			},
 		},
 		{name: "status-poller", finding: stops, run: func(m *Member) runFunc { return m.workers.Board.Run }},
@@ -285,8 +275,8 @@ func networkLoops() []loop {
 		}},
 		{name: "lineage-keeper", finding: condition.OtherCluster, run: func(m *Member) runFunc {
 			return m.directory.IfSecondCluster(m.net.lineage.Run)
-		}, sends: []Edge{
-			blocking("propose", "read barriers"),
+		}, sends: []runtime.Edge{
+			runtime.Blocking("propose", "read barriers"),
 		}},
 		{name: "catch-up", finding: stops, run: func(m *Member) runFunc {
 			return func(ctx context.Context) error { return newCatchUp(m).Run(ctx, m.env) }
@@ -295,33 +285,33 @@ func networkLoops() []loop {
 		{
 			name: "failover", finding: stops,
 			run: func(m *Member) runFunc { return m.leadership.RunFailover },
-			sends: []Edge{
-				blocking("replicate", "campaigns"),
+			sends: []runtime.Edge{
+				runtime.Blocking("replicate", "campaigns"),
 			},
 		},
 		{
 			name: "snapshots", finding: condition.Behind,
 			run: func(m *Member) runFunc { return m.snapshots.Run },
-			sends: []Edge{
-				blocking("apply", "requests to seal"),
-				blocking("backend", "requests to pin the database"),
-				blocking("replicate", "snapshots"),
+			sends: []runtime.Edge{
+				runtime.Blocking("apply", "requests to seal"),
+				runtime.Blocking("backend", "requests to pin the database"),
+				runtime.Blocking("replicate", "snapshots"),
 			},
 		},
-		{name: "images", finding: stops, run: func(m *Member) runFunc { return m.snapshots.RunSweeper }, sends: []Edge{
-			blocking("replicate", "snapshot withdrawals"),
+		{name: "images", finding: stops, run: func(m *Member) runFunc { return m.snapshots.RunSweeper }, sends: []runtime.Edge{
+			runtime.Blocking("replicate", "snapshot withdrawals"),
 		}},
 		{
 			name: "network", finding: condition.Unreachable,
 			run: func(m *Member) runFunc { return m.net.outer.Run },
-			sends: []Edge{
-				blocking("replicate", "raft messages, connection events"),
-				blocking("expire", "forwarded renewals"),
-				blocking("propose", "no-ops for a peer's repair"),
-				blocking("apply", "requests to seal"),
-				blocking("backend", "requests to pin the database"),
-				latest("leaver", "this member's removal"),
-				latest("lineage-keeper", "the peers' records"),
+			sends: []runtime.Edge{
+				runtime.Blocking("replicate", "raft messages, connection events"),
+				runtime.Blocking("expire", "forwarded renewals"),
+				runtime.Blocking("propose", "no-ops for a peer's repair"),
+				runtime.Blocking("apply", "requests to seal"),
+				runtime.Blocking("backend", "requests to pin the database"),
+				runtime.Latest("leaver", "this member's removal"),
+				runtime.Latest("lineage-keeper", "the peers' records"),
 			},
 		},
 	}
@@ -329,14 +319,14 @@ func networkLoops() []loop {
 
 // callers stands for the goroutines that call a Member's methods. The member does not start them.
 func callers() loop {
-	return loop{name: "rpc", sends: []Edge{
-		blocking("propose", "requests, read barriers"),
-		blocking("replicate", "leadership transfers, status requests, settings"),
-		blocking("apply", "requests to seal"),
-		blocking("watch", "create, cancel and progress requests"),
-		refusable("watch", "reads of the revision"),
-		blocking("expire", "renewals, lease queries"),
-		blocking("backend", "hash and snapshot requests"),
-		blocking("backend-defrag", "defragmentation requests"),
+	return loop{name: "rpc", sends: []runtime.Edge{
+		runtime.Blocking("propose", "requests, read barriers"),
+		runtime.Blocking("replicate", "leadership transfers, status requests, settings"),
+		runtime.Blocking("apply", "requests to seal"),
+		runtime.Blocking("watch", "create, cancel and progress requests"),
+		runtime.Refusable("watch", "reads of the revision"),
+		runtime.Blocking("expire", "renewals, lease queries"),
+		runtime.Blocking("backend", "hash and snapshot requests"),
+		runtime.Blocking("backend-defrag", "defragmentation requests"),
 	}}
 }

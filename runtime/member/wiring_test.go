@@ -14,6 +14,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/mailboxes"
 	"sluice/mailbox"
+	"sluice/runtime"
 )
 
 type observableMailbox interface {
@@ -78,14 +79,13 @@ func loopOf(loops []loop, name string) (owner string) {
 // supervised reports whether the supervisor started the calling goroutine.
 func supervised() bool {
 	var stack [64]uintptr
-	entry := reflect.ValueOf(guarded).Pointer()
 	return slices.ContainsFunc(stack[:goruntime.Callers(0, stack[:])], func(pc uintptr) bool {
-		return goruntime.FuncForPC(pc-1).Entry() == entry
+		return goruntime.FuncForPC(pc-1).Name() == "sluice/runtime.guarded"
 	})
 }
 
 // checkBlockingSends calls report once for each blocking edge that m uses and edges lacks. Call it before Start.
-func checkBlockingSends(m *Member, edges []Edge, report func(from, to string)) {
+func checkBlockingSends(m *Member, edges []runtime.Edge, report func(from, to string)) {
 	loops := startedLoops()
 	for name, box := range findMailboxes(m) {
 		to := receiverOf(name)
@@ -100,7 +100,7 @@ func checkBlockingSends(m *Member, edges []Edge, report func(from, to string)) {
 			if _, done := checked.LoadOrStore(from, true); done {
 				return
 			}
-			if !slices.ContainsFunc(edges, func(e Edge) bool {
+			if !slices.ContainsFunc(edges, func(e runtime.Edge) bool {
 				return e.From == from && e.To == to && e.Full == mailbox.Wait && !e.Reserved
 			}) {
 				report(from, to)
@@ -132,7 +132,7 @@ func TestEveryMailboxHasMetricsAndAReceiver(t *testing.T) {
 		delete(unmetered, name)
 		if to := receiverOf(name); to == "" {
 			t.Errorf("add the mailbox %s to internal/mailboxes/table.go", name)
-		} else if !slices.ContainsFunc(Edges(), func(e Edge) bool { return e.To == to }) {
+		} else if !slices.ContainsFunc(Edges(), func(e runtime.Edge) bool { return e.To == to }) {
 			t.Errorf("mailbox %s: no edge in wiring.go leads to its Loop, %q", name, to)
 		}
 	}
@@ -163,11 +163,11 @@ func TestUndeclaredBlockingSendsAreDetected(t *testing.T) {
 		t.Fatal(err)
 	}
 	var reported sync.Map
-	edges := slices.DeleteFunc(Edges(), func(e Edge) bool { return e.From == "propose" })
+	edges := slices.DeleteFunc(Edges(), func(e runtime.Edge) bool { return e.From == "propose" })
 	checkBlockingSends(m, edges, func(from, to string) { reported.Store(from+" -> "+to, true) })
 	m.Start(t.Context())
 	<-m.Ready()
-	m.loops.run("planted", func(context.Context) error { return m.expire.SetRevokeRate(context.Background(), 1) })
+	m.loops.Run("planted", func(context.Context) error { return m.expire.SetRevokeRate(context.Background(), 1) })
 	stop(t, m)
 	for _, want := range []string{"propose -> replicate", "a loop that does not pass its context -> expire"} {
 		if _, ok := reported.Load(want); !ok {

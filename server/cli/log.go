@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"sluice/runtime/member"
+	"sluice/runtime"
 	"sluice/runtime/start/retired"
 	"sluice/runtime/workers/leadership"
 	"sluice/server/config"
@@ -63,7 +63,7 @@ func replay(log *zap.Logger, notices []config.Notice) {
 // failed".
 func logFailure(log *zap.Logger, err error) int {
 	message := "discovery failed"
-	var stage *member.StageError
+	var stage *runtime.StageError
 	var listener *daemon.ListenerError
 	switch {
 	case errors.Is(err, leadership.ErrRemoved) && !errors.Is(err, retired.ErrSuperseded):

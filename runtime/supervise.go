@@ -1,4 +1,4 @@
-package member
+package runtime
 
 import (
 	"context"
@@ -31,25 +31,35 @@ func (e *StageError) Error() string {
 
 func (e *StageError) Unwrap() error { return e.Err }
 
-// supervisor runs the loops of one member. The first that ends with an error fails the member: its
+// Supervisor runs the loops of one member. The first that ends with an error fails the member: its
 // context is cancelled with that error as the cause.
-type supervisor struct {
+type Supervisor struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	loops  sync.WaitGroup
-	db     *backend.Backend // the database that the loops read, if any; set before the first run
+	db     *backend.Backend // the database that the loops read, if any
 
 	mu    sync.Mutex // guards ended: written by every loop's end
 	ended map[string]chan struct{}
 }
 
-func newSupervisor(ctx context.Context) *supervisor {
+// NewSupervisor returns a supervisor without loops. db may be nil.
+func NewSupervisor(ctx context.Context, db *backend.Backend) *Supervisor {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return &supervisor{ctx: ctx, cancel: cancel, ended: map[string]chan struct{}{}}
+	return &Supervisor{ctx: ctx, cancel: cancel, db: db, ended: map[string]chan struct{}{}}
 }
 
-// run starts one named loop on a goroutine that carries the name as a pprof label.
-func (s *supervisor) run(name string, loop func(context.Context) error) {
+// Context ends when a loop has failed, or with Cancel.
+func (s *Supervisor) Context() context.Context { return s.ctx }
+
+// Cancel ends the context of all loops.
+func (s *Supervisor) Cancel(cause error) { s.cancel(cause) }
+
+// Wait returns when all loops have ended.
+func (s *Supervisor) Wait() { s.loops.Wait() }
+
+// Run starts one named loop on a goroutine that carries the name as a pprof label.
+func (s *Supervisor) Run(name string, loop func(context.Context) error) {
 	ended := make(chan struct{})
 	s.mu.Lock()
 	s.ended[name] = ended
@@ -65,7 +75,7 @@ func (s *supervisor) run(name string, loop func(context.Context) error) {
 }
 
 // reading makes loop end with an error, not a panic or a memory fault, when it reads a damaged database.
-func (s *supervisor) reading(loop func(context.Context) error) func(context.Context) error {
+func (s *Supervisor) reading(loop func(context.Context) error) func(context.Context) error {
 	if s.db == nil {
 		return loop
 	}
@@ -97,8 +107,8 @@ func guarded(ctx context.Context, name string, loop func(context.Context) error)
 	return &StageError{Stage: name, Err: err}
 }
 
-// await returns when the named loop has ended or ctx ends.
-func (s *supervisor) await(ctx context.Context, name string) error {
+// Await returns when the named loop has ended or ctx ends.
+func (s *Supervisor) Await(ctx context.Context, name string) error {
 	s.mu.Lock()
 	ended := s.ended[name]
 	s.mu.Unlock()
@@ -113,9 +123,9 @@ func (s *supervisor) await(ctx context.Context, name string) error {
 	}
 }
 
-// settle waits at most patience until every loop but the named one has ended, and returns those that have
+// Settle waits at most patience until every loop but the named one has ended, and returns those that have
 // not, in alphabetical order.
-func (s *supervisor) settle(patience time.Duration, but string) (stuck []string) {
+func (s *Supervisor) Settle(patience time.Duration, but string) (stuck []string) {
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
 	s.mu.Lock()
@@ -141,8 +151,8 @@ func (s *supervisor) settle(patience time.Duration, but string) (stuck []string)
 	return stuck
 }
 
-// err is why the member failed, nil while it has not.
-func (s *supervisor) err() error {
+// Err is why the member failed, nil while it has not.
+func (s *Supervisor) Err() error {
 	if s.db != nil && s.db.Damage() != nil { // the root cause, whichever loop ended first
 		return &StageError{Stage: "backend", Err: s.db.Damage()}
 	}
