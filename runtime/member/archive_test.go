@@ -113,7 +113,7 @@ func uploaders(c *cluster) (list []int) {
 		if m == nil {
 			continue
 		}
-		if status := m.workers.Board.Local().Archive; status != nil && status.Uploading {
+		if status := m.board.Local().Archive; status != nil && status.Uploading {
 			list = append(list, i)
 		}
 	}
@@ -173,7 +173,7 @@ func TestIdleClusterUploadsOnlyIdleRecords(t *testing.T) {
 				t.Errorf("uploaded %s", name)
 			}
 		}
-		if status := c.members[c.leader()].workers.Board.Local().Archive; status.Lag != 0 {
+		if status := c.members[c.leader()].board.Local().Archive; status.Lag != 0 {
 			t.Errorf("status %+v", status)
 		}
 	})

@@ -44,6 +44,6 @@ func newCatchUp(m *Member) join.CatchUp {
 	return join.CatchUp{
 		Transport: m.cfg.Auto.Transport, Place: m.boot.Place, SnapDir: m.cfg.snapDir(), Ready: m.ready,
 		Indexes:   func() (applied, committed uint64) { return m.applied.get(), m.replicate.Committed() },
-		Promotion: m.workers.Promotion, Members: m.net.Members, ClusterID: m.boot.ClusterID,
+		Promotion: m.promotion, Members: m.net.Members, ClusterID: m.boot.ClusterID,
 	}
 }

@@ -48,7 +48,7 @@ func (m *Member) ProposeConfChange(
 			return
 		}
 		if reconfig.IsPromotion(cc) {
-			_, _ = m.workers.Board.Fetch(wait, m.Leader())
+			_, _ = m.board.Fetch(wait, m.Leader())
 		}
 		_ = m.propose.Barrier(wait, nil)
 	}
@@ -56,7 +56,7 @@ func (m *Member) ProposeConfChange(
 	if reconfig.IsPromotion(cc) && !m.net.ActiveSince(cc.GetNodeId()).IsZero() {
 		// The learner may have just started, or its volume may have filled since the last poll.
 		wait, cancel := context.WithTimeout(ctx, m.cfg.Election/4)
-		_, _ = m.workers.Board.Fetch(wait, cc.GetNodeId()) // etcd has no status to give
+		_, _ = m.board.Fetch(wait, cc.GetNodeId()) // etcd has no status to give
 		cancel()
 	}
 	if err := m.changes.Early(cc); err != nil {

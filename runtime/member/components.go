@@ -4,11 +4,8 @@ import (
 	"context"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"sluice/internal/periodic"
 	"sluice/runtime/start/compare"
-	"sluice/runtime/workers"
 	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/leases"
@@ -17,55 +14,13 @@ import (
 	"sluice/runtime/workers/system"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
-	"sluice/stages/propose"
-	"sluice/stages/wire"
 )
-
-// newWorkers returns the recovery workers of a member that has only its configuration and volumes.
-func newWorkers(m *Member) *workers.Set {
-	c := &m.cfg
-	return workers.New(workers.Config{
-		Options: c.Options, SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
-		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
-		Auto: c.Auto, InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, Audit: c.Audit,
-		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
-		Stored: m.stored.get, AwaitStored: m.stored.AwaitStored,
-		SpaceStatus: func() *announce.Space { return m.space.Status() }, // the guard exists before the network
-		LastSpace:   func() *announce.Space { return m.space.LastStatus() },
-		RaftStatus: func() (stored uint64, cutOff bool) {
-			if m.service == nil { // the stages are not built yet
-				return 0, false
-			}
-			return m.stored.get(), m.service.Undialled()
-		},
-		Watched: func() int64 {
-			if m.watch == nil { // a Stepped member has none
-				return 0
-			}
-			return m.watch.OldestNeeded()
-		},
-	})
-}
-
-// buildSafeguards builds the guards and the recovery workers, which send their own entries to out.
-func (m *Member) buildSafeguards(out system.Proposer) {
-	m.alarms = system.Alarms{Member: m, Log: m.log, Largest: m.largestPrefixes}
-	m.buildAdmission()
-	m.workers.Build(workers.Stages{
-		Member: m, Store: m.apply, Raft: m.replicate, Alarms: m.alarms, Ready: m.ready,
-		Requests: m.meters.requests, Draining: m.backend.Draining, NextID: m.propose.NextID,
-		Propose: func(ctx context.Context, r *pb.InternalRaftRequest) (wire.Result, error) {
-			return out.Propose(ctx, system.AsRoot(m.apply, r), propose.System)
-		},
-		ClearAlarms: func() error { return m.corruption.ClearAlarms(m.propose) },
-	})
-}
 
 // buildRaftWorkers builds the components that replicate and the network call. A Stepped member has them too.
 func (m *Member) buildRaftWorkers() {
 	m.leadership = leadership.New(m.env, leadership.Config{
 		Raft: m.replicate, Network: &m.net, Removed: m.removed, TickAdvance: m.cfg.TickAdvance,
-		Fenced: m.fence.Fenced, Board: m.workers.Board, Lifetime: func() context.Context { return m.loops.Context() },
+		Fenced: m.fence.Fenced, Board: m.board, Lifetime: func() context.Context { return m.loops.Context() },
 		Space:    func() *announce.Space { return m.space.LastStatus() }, // these two are built later
 		Stall:    func() time.Duration { return m.disk.Stall() },
 		Handover: m.cfg.SlowLeaderHandover,
@@ -103,17 +58,17 @@ func (m *Member) buildLeases() {
 func (m *Member) buildMonitors() {
 	proposer := system.NewTimed(m.propose, m.cfg.Metrics.RequestDuration)
 	m.versions = monitor.NewVersions(m.env, monitor.VersionsConfig{
-		Raft: m.workers, Store: m.apply, Proposer: proposer, Peers: m.cfg.Neighbours,
+		Raft: unfencedLeader{m}, Store: m.apply, Proposer: proposer, Peers: m.cfg.Neighbours,
 		Ready: m.ready, Version: m.cfg.Version, DowngradeCheck: m.cfg.DowngradeCheck,
 	})
 	m.corruption = monitor.NewCorruption(m.env, monitor.CorruptionConfig{
-		Raft: m.workers, Store: m.apply, Peers: m.cfg.Neighbours,
-		Barrier: m.propose.Barrier, RaiseAlarm: m.workers.RaiseCorrupt,
-		RequestScrub: func() { m.workers.Scrubber.RequestPass() }, // the scrubber is built later
+		Raft: unfencedLeader{m}, Store: m.apply, Peers: m.cfg.Neighbours,
+		Barrier: m.propose.Barrier, RaiseAlarm: m.raiseCorrupt,
+		RequestScrub: func() { m.scrubber.RequestPass() }, // the scrubber is built later
 		Interval:     m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
 	})
 	m.disk = monitor.NewDisk(m.env, monitor.DiskConfig{
-		WriteDuration: m.persist.Stalled, StallMax: m.cfg.diskStallMax(), Board: m.workers.Board,
+		WriteDuration: m.persist.Stalled, StallMax: m.cfg.diskStallMax(), Board: m.board,
 		Voters: func() []members.Member { return m.net.Members().Voters() },
 	})
 	m.service = monitor.NewService(m.env, m.replicate, &m.net)
@@ -131,12 +86,12 @@ func (m *Member) buildMonitors() {
 			if err := m.net.announce(ctx); err != nil {
 				return err
 			}
-			return m.workers.Promotion.Await(ctx, m.env)
+			return m.promotion.Await(ctx, m.env)
 		},
 	})
 	m.comparison = compare.New(m.env, compare.Config{
 		Wanted: m.comparesHistory, Store: m.apply, Network: &m.net, Fence: m.fence, Applied: m.Applied,
-		Publish: m.publisher.Repeat, Damaged: func() bool { return m.workers.Board.Local().ChangedValues > 0 },
+		Publish: m.publisher.Repeat, Damaged: func() bool { return m.board.Local().ChangedValues > 0 },
 	})
 }
 

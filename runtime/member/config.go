@@ -13,7 +13,6 @@ import (
 	"sluice/runtime/settings"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/join"
-	"sluice/runtime/workers"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/system"
 	"sluice/runtime/workers/worker"
@@ -104,7 +103,7 @@ type Config struct {
 	// it never does.
 	LearnerPromoteLag uint64
 
-	workers.Options
+	Options
 
 	// Checks of this member's keys against the others': at the start of an initialised member, by the leader
 	// every CorruptCheck (0: never), and by the leader of what was compacted, every CompactHashCheck (0: never).

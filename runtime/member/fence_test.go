@@ -142,7 +142,7 @@ func TestFencedMemberStartsNoMaintenance(t *testing.T) {
 		_, err = m.ProposeConfChange(ctx, members.Add(members.Member{ID: 7, PeerURLs: []string{peerURL(7)}}), nil)
 		expectErr(t, "membership change", err, fence.ErrFenced)
 		expectErr(t, "defragmentation", m.Defragment(ctx), fence.ErrFenced)
-		expectErr(t, "CORRUPT alarm", m.workers.RaiseCorrupt(ctx, 7), fence.ErrFenced)
+		expectErr(t, "CORRUPT alarm", m.raiseCorrupt(ctx, 7), fence.ErrFenced)
 	})
 }
 

@@ -49,7 +49,7 @@ func TestCorruptionCheckGivesPeersTimeToHashAndNamesThoseThatFail(t *testing.T) 
 	env, peer := m.env, new(silentPeer)
 	env.Log = zap.New(core)
 	check := monitor.NewCorruption(env, monitor.CorruptionConfig{
-		Raft: m.workers, Store: largeStore{m.apply}, Peers: peer, Barrier: m.propose.Barrier,
+		Raft: unfencedLeader{m}, Store: largeStore{m.apply}, Peers: peer, Barrier: m.propose.Barrier,
 	})
 	began := time.Now()
 	if err := check.Check(t.Context()); err != nil {

@@ -2,18 +2,23 @@ package member
 
 import (
 	"context"
-	"maps"
 
 	"sluice/runtime/start/compare"
 	"sluice/runtime/start/lineage"
+	"sluice/runtime/workers/announce"
 	"sluice/runtime/workers/leases"
+	"sluice/runtime/workers/repair"
+	"sluice/runtime/workers/scrub"
 	"sluice/tracing/tracer"
 )
 
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
-	answers := m.workers.Calls()
-	maps.Copy(answers, m.leadership.Calls())
+	answers := m.leadership.Calls()
+	answers[announce.Call] = m.board.Serve
+	answers[scrub.Call] = m.scrubber.Serve
+	answers[repair.CallPermit] = m.arbiter.Serve
+	answers[repair.CallOffer] = m.donor.ServeOffer
 	answers[leases.CallRenew] = m.leases.ServeRenew
 	answers[leases.CallRenewals] = m.leases.ServeRenewals
 	answers[leases.CallQueries] = m.leases.ServeQueries

@@ -18,16 +18,22 @@ import (
 	"sluice/runtime"
 	"sluice/runtime/acts"
 	"sluice/runtime/address"
+	"sluice/runtime/backup/archive"
 	"sluice/runtime/reconfig"
 	"sluice/runtime/restore"
 	"sluice/runtime/start/bootstrap"
 	"sluice/runtime/start/compare"
+	"sluice/runtime/start/join"
 	"sluice/runtime/start/retired"
-	"sluice/runtime/workers"
+	"sluice/runtime/workers/announce"
+	"sluice/runtime/workers/autodefrag"
 	"sluice/runtime/workers/fence"
 	"sluice/runtime/workers/leadership"
 	"sluice/runtime/workers/leases"
 	"sluice/runtime/workers/monitor"
+	"sluice/runtime/workers/repair"
+	"sluice/runtime/workers/roles"
+	"sluice/runtime/workers/scrub"
 	"sluice/runtime/workers/snapshots"
 	"sluice/runtime/workers/space"
 	"sluice/runtime/workers/system"
@@ -83,8 +89,9 @@ type Member struct {
 
 	// The components around the stages, fixed at New.
 	net        network
-	workers    *workers.Set
-	fence      *fence.Fence // workers.Fence, which every request reads
+	board      *announce.Board
+	fence      *fence.Fence
+	guard      *fence.Guard
 	leadership *leadership.Controller
 	snapshots  *snapshots.Source
 	leases     *leases.Router
@@ -106,7 +113,19 @@ type Member struct {
 	prefixes   Prefixes
 	timed      *system.Timed // in front of prefixes
 
+	// The workers for recovery and upkeep that other components call, fixed at New.
+	own          system.Proposer // takes their entries
 	restoreGuard *restore.Guard
+	scrubber     *scrub.Scrubber
+	roles        *roles.Controller
+	host         *join.Host      // nil without Config.Auto
+	promotion    *join.Promotion // nil without Config.Auto, and for a replica
+	donor        *repair.Donor
+	arbiter      *repair.Arbiter
+	requester    *repair.Requester  // nil unless the member repairs itself
+	defrag       *autodefrag.Worker // nil without AutoDefrag and CompactNearQuota
+	archiving    *archive.Config    // nil without an archive URL; buildArchive completes it
+	archive      *archive.Stage     // nil without an archive URL
 
 	// Signals from apply, which is built before their receivers.
 	removed worker.Signal // this member was removed from the cluster
@@ -174,8 +193,8 @@ func (m *Member) build() error {
 		apply: applyOut{m}, replicate: replicatePropose{m},
 		prevWanted: func() bool { return m.watch.WantsPrev() }, // watch and propose exist before the first entry
 		awaited:    func(id uint64) bool { return m.propose.Awaited(id) },
-		marked:     func(token uint64, acquire func() *apply.View) { m.workers.Scrubber.Marked(token, acquire) },
-		applied:    m.workers.ArchiveFeed(),
+		marked:     func(token uint64, acquire func() *apply.View) { m.scrubber.Marked(token, acquire) },
+		applied:    m.archiveFeed(),
 	})
 	if err != nil {
 		return err
@@ -188,7 +207,7 @@ func (m *Member) build() error {
 	m.buildMonitors()
 	m.restoreGuard = newRestoreGuard(m)
 	m.buildSafeguards(m.propose)
-	m.workers.BuildArchive(m.boot, m.cfg.leaseTTLMin())
+	m.buildArchive()
 	return m.net.make(m)
 }
 
@@ -254,7 +273,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		Store: mvcc.Config{
 			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: storeMetrics(m.cfg.Metrics),
 			PrevWanted: edges.prevWanted, ResponseBytesMax: m.cfg.ResponseBytesMax,
-			CompactionsReadAll: m.cfg.CompactHashCheck > 0, Changed: m.workers.Guard,
+			CompactionsReadAll: m.cfg.CompactHashCheck > 0, Changed: m.guard,
 		},
 		Tokens: m.tokens,
 		LeaderTerm: func() uint64 {
@@ -281,10 +300,10 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 	box := m.cfg.Mailboxes
 	m.changes = &reconfig.Checker{
 		Strict: m.cfg.StrictReconfig, Members: func() *members.Table { return m.apply.Tables().Members },
-		ActiveSince: m.net.ActiveSince, Fenced: m.workers.PeerFenced, LowOnSpace: m.workers.LowOnSpace,
-		Behind:  m.workers.Behind,
-		Checks:  func(id uint64) bool { return m.net.Sluice(id) && m.workers.PeerChecksChanges(id) },
-		SameURL: address.SameURL, LearnerLimit: m.workers.CheckLearnerLimit, Log: m.log,
+		ActiveSince: m.net.ActiveSince, Fenced: m.PeerFenced, LowOnSpace: m.lowOnSpace,
+		Behind:  m.behind,
+		Checks:  func(id uint64) bool { return m.net.Sluice(id) && m.peerChecksChanges(id) },
+		SameURL: address.SameURL, LearnerLimit: m.checkLearnerLimit, Log: m.log,
 		Promoted: m.cfg.Metrics.LearnerPromoteSuccesses, NotPromoted: m.cfg.Metrics.LearnerPromoteFailures,
 	}
 	m.replicate, err = replicate.New(replicate.Config{
@@ -381,7 +400,7 @@ func (m *Member) Stop(ctx context.Context) error {
 			m.leadership.HandOver(ctx)
 		}
 		m.beginStop()
-		m.outcome = m.workers.RepairAfter(m.end(ctx))
+		m.outcome = m.repairAfter(m.end(ctx))
 	})
 	return m.outcome
 }
@@ -457,7 +476,7 @@ func (m *Member) drain(ctx context.Context) error {
 		{m.net.close, "network"},
 		{m.expireIn.Close, "expire"},
 		{m.watchIn.Close, "watch"},
-		{m.workers.CloseArchive, "archive"},
+		{m.closeArchive, "archive"},
 	} {
 		step.close()
 		if err := m.loops.Await(ctx, step.loop); err != nil {
@@ -503,6 +522,8 @@ func (m *Member) mailboxes() []mailbox.Metered {
 	boxes = append(boxes, m.apply.Mailboxes()...)
 	boxes = append(boxes, m.propose.Mailboxes()...)
 	boxes = append(boxes, m.replicate.Mailboxes()...)
-	boxes = append(boxes, m.workers.Mailboxes()...)
+	if m.archive != nil {
+		boxes = append(boxes, m.archive.Mailbox())
+	}
 	return append(boxes, m.net.mailboxes()...)
 }

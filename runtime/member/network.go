@@ -14,6 +14,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime/peercall"
 	"sluice/runtime/start/lineage"
+	"sluice/runtime/workers/repair"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
@@ -101,7 +102,8 @@ func (n *network) make(m *Member) (err error) {
 	}
 	n.outer, err = m.cfg.Network(NetworkConfig{
 		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
-		Answers: m.answers(), Streams: m.workers.Streams(), Expels: m.restoreGuard.Expels, Lineage: n.lineage,
+		Answers: m.answers(), Expels: m.restoreGuard.Expels, Lineage: n.lineage,
+		Streams: map[string]func(context.Context, []byte, io.Writer) error{repair.StreamCopy: m.donor.ServeCopy},
 	})
 	if err == nil {
 		n.know(n.table.Load())

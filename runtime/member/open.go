@@ -38,11 +38,11 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	m.workers.Opened(outcome)
+	m.noteRepair(outcome)
 
 	// Compare the data with the peers'.
 	if m.cfg.InitialCorruptCheck && m.boot.Existing {
-		if err := m.corruption.CheckOrFence(ctx, m.workers.Fence, m.cfg.repairsItself()); err != nil {
+		if err := m.corruption.CheckOrFence(ctx, m.fence, m.cfg.repairsItself()); err != nil {
 			m.Abandon()
 			return nil, err
 		}
@@ -55,7 +55,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	local := m.home()
 	m.meterGates(&local)
 	m.setLive()
-	m.workers.PublishHealth()
+	m.publishHealth()
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
 	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.boot.ForceMark(), m.net.Members))
@@ -114,12 +114,11 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	m.beginStop = sync.OnceFunc(func() { close(m.stopping) })
 	m.net.m = m // components may ask about connections while they are built
-	m.workers = newWorkers(m)
 	m.pacing = newPacing(cfg.QuotaBytes, m.volumes)
 
 	storage := cfg.storageConfig(m.volumes)
 	storage.Backend.Meter, storage.Backend.Requests = m.meters.backend, m.meters.requests
-	storage.Backend.Volume, storage.Backend.Pacer = m.workers, m.pacing.Pacer
+	storage.Backend.Volume, storage.Backend.Pacer = copyRoom{m}, m.pacing.Pacer
 	if cfg.Auto != nil {
 		storage.Seek = cfg.newSeeker(storage, m.volumes).Seek
 	}
@@ -142,13 +141,12 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 		AppliedTerm: min(appliedTerm, m.boot.HardState.Term),
 	}
 	if err = m.directory.Check(); err == nil {
-		err = m.workers.Open(m.env, m.boot.ClusterID, m.boot.Existing)
+		err = m.openSafeguards()
 	}
 	if err != nil {
 		m.closeStorage()
 		return nil, err
 	}
-	m.fence = m.workers.Fence
 	return m, nil
 }
 

@@ -30,7 +30,7 @@ func newSpaceGuard(m *Member, next space.Proposer) *space.Guard {
 	return space.NewGuard(m.env, m.volumes, space.GuardConfig{
 		Proposer: next, Tables: m.apply.Tables, RequestBytesMax: m.cfg.RequestBytesMax,
 		Applied: m.applied.get, Reclaim: m.logSpace.Reclaim, Metrics: m.cfg.Metrics.Registry(),
-		Alarm: m.alarms, Board: m.workers.Board, Network: &m.net, Largest: m.largestPrefixes,
+		Alarm: m.alarms, Board: m.board, Network: &m.net, Largest: m.largestPrefixes,
 		Load: func() (l space.Load) {
 			for _, box := range inboxes {
 				l.Queued += box.Stats().Bytes

@@ -230,7 +230,7 @@ func (s *Stepped) RequestRepair() error {
 
 // PassScrub does what an agreed scrub pass would: it lifts the fence and lets the member be a donor.
 func (s *Stepped) PassScrub() error {
-	s.m.workers.Board.Update(func(status *announce.Status) { status.PassAgreed = true })
+	s.m.board.Update(func(status *announce.Status) { status.PassAgreed = true })
 	return s.m.fence.Lift("simulated")
 }
 

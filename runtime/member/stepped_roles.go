@@ -31,11 +31,11 @@ type SteppedReview struct {
 
 // BeginReview starts a review of the membership. It returns nil if none is due.
 func (s *Stepped) BeginReview() *SteppedReview {
-	basis, due := s.m.workers.Roles.Begin()
+	basis, due := s.m.roles.Begin()
 	if !due {
 		return nil
 	}
-	return &SteppedReview{s.m.workers.Roles, s.m.workers.Host, basis}
+	return &SteppedReview{s.m.roles, s.m.host, basis}
 }
 
 // PollApplicants calls the members that have asked to join. A member with Config.Auto does that before Decide.

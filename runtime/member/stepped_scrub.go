@@ -40,7 +40,7 @@ type SteppedScrubber struct {
 func (s *Stepped) Scrub(world ScrubWorld, seed uint64, sliceBytes int64) *SteppedScrubber {
 	scrubber := &SteppedScrubber{world: world}
 	ports := simulatedScrubPorts{Stage: s.m.apply, ScrubWorld: world, scrubber: scrubber}
-	cfg := s.m.workers.ScrubConfig()
+	cfg := s.m.scrubConfig()
 	cfg.Store, cfg.Fence, cfg.Board, cfg.Connected = ports, ports, ports, func(uint64) bool { return false }
 	cfg.SliceBytes, cfg.ViewTimeout = sliceBytes, cfg.Election
 	scrubber.node = scrub.NewNode(s.m.env.ID, seed, world.Now(), s.m.log, cfg, ports)

@@ -59,7 +59,7 @@ func TestMemberServesAheadOfItsStalledWALButCommitsNothing(t *testing.T) {
 		if index, _ := m.backend.Durable(); index > stored || m.replicate.UnsyncedBytes() == 0 {
 			t.Errorf("the database is at %d and the WAL at %d, with %d unsynced bytes", index, stored, m.replicate.UnsyncedBytes())
 		}
-		if announced := m.workers.Board.Local(); max(announced.Applied, announced.Stored) > stored {
+		if announced := m.board.Local(); max(announced.Applied, announced.Stored) > stored {
 			t.Errorf("the member announces %+v with a WAL that ends at %d", announced, stored)
 		}
 		release()

@@ -71,7 +71,7 @@ func stageLoops() []loop {
 		{name: "revoker", run: func(m *Member) runFunc { return m.revoker.Run }, sends: []runtime.Edge{
 			runtime.Blocking("propose", "revocations, lease checkpoints"),
 		}},
-		{name: "archive", run: func(m *Member) runFunc { return m.workers.RunArchive }, sends: []runtime.Edge{
+		{name: "archive", run: func(m *Member) runFunc { return m.runArchive }, sends: []runtime.Edge{
 			runtime.Blocking("propose", "read barriers"),
 			runtime.Blocking("apply", "requests to seal"),
 			runtime.Blocking("backend", "requests to pin the database"),
@@ -134,11 +134,11 @@ func workerLoops() []loop {
 		{name: "fence-keeper", finding: condition.Fenced, run: func(m *Member) runFunc { return m.fence.Run }},
 		{
 			name: "value-guard", finding: condition.ChangedValue,
-			run: func(m *Member) runFunc { return m.workers.RunGuard },
+			run: func(m *Member) runFunc { return m.runGuard },
 		},
 		{
 			name: "auto-defrag", finding: condition.Defrag,
-			run: func(m *Member) runFunc { return m.workers.RunAutoDefrag },
+			run: func(m *Member) runFunc { return m.runAutoDefrag },
 			sends: []runtime.Edge{
 				runtime.Blocking("propose", "read barriers, NOSPACE alarms"),
 				runtime.Blocking("backend-defrag", "defragmentation requests"),
@@ -146,7 +146,7 @@ func workerLoops() []loop {
 		},
 		{
 			name: "auto-compact", finding: condition.EarlyCompaction,
-			run: func(m *Member) runFunc { return m.workers.AutoCompact() },
+			run: func(m *Member) runFunc { return m.autoCompact() },
 			sends: []runtime.Edge{
 				runtime.Blocking("propose", "compactions"),
 			},
@@ -156,7 +156,7 @@ func workerLoops() []loop {
 		}},
 		{
 			name: "backups", finding: condition.Backup,
-			run: func(m *Member) runFunc { return m.workers.Backups() },
+			run: func(m *Member) runFunc { return m.backups() },
 			sends: []runtime.Edge{
 				runtime.Blocking("propose", "read barriers"),
 				runtime.Blocking("apply", "requests to seal"),
@@ -165,14 +165,14 @@ func workerLoops() []loop {
 		},
 		{
 			name: "restore-checker", finding: condition.Unrestorable,
-			run: func(m *Member) runFunc { return m.workers.RestoreCheck() },
+			run: func(m *Member) runFunc { return m.restoreCheck() },
 			sends: []runtime.Edge{
 				runtime.Blocking("propose", "read barriers"),
 			},
 		},
 		{
 			name: "restore-marker", finding: condition.Unrestorable,
-			run: func(m *Member) runFunc { return m.workers.RestoreMarker() },
+			run: func(m *Member) runFunc { return m.restoreMarker() },
 		},
 		{
 			name: "lease-suspender", finding: stops,
@@ -221,7 +221,7 @@ func workerLoops() []loop {
 		},
 		{
 			name: "scrubber", finding: condition.Scrub,
-			run: func(m *Member) runFunc { return m.workers.Scrubber.Run },
+			run: func(m *Member) runFunc { return m.scrubber.Run },
 			sends: []runtime.Edge{
 				runtime.Blocking("propose", "no-ops of scrub rounds"),
 				runtime.Latest("scrub-reader", "slices to check"),
@@ -229,7 +229,7 @@ func workerLoops() []loop {
 		},
 		{
 			name: "scrub-reader", finding: condition.Scrub,
-			run: func(m *Member) runFunc { return m.workers.Scrubber.RunReader },
+			run: func(m *Member) runFunc { return m.scrubber.RunReader },
 			sends: []runtime.Edge{
 				runtime.Blocking("scrubber", "digests"),
 			},
@@ -243,7 +243,7 @@ func workerLoops() []loop {
 		}, sends: []runtime.Edge{
 			runtime.Blocking("replicate", "leadership transfers"),
 		}},
-		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.workers.Roles.Run }, sends: []runtime.Edge{
+		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.roles.Run }, sends: []runtime.Edge{
 			runtime.Blocking("replicate", "automatic membership changes"),
 		}},
 	}
@@ -259,11 +259,11 @@ func networkLoops() []loop {
 				runtime.Blocking("replicate", "election ticks"),
 			},
 		},
-		{name: "status-poller", finding: stops, run: func(m *Member) runFunc { return m.workers.Board.Run }},
+		{name: "status-poller", finding: stops, run: func(m *Member) runFunc { return m.board.Run }},
 		{name: "old-peer-watcher", finding: stops, run: oldPeerWatcher},
 		{
 			name: "repair-requester", finding: condition.Repairing,
-			run: func(m *Member) runFunc { return m.workers.RunRepairRequester },
+			run: func(m *Member) runFunc { return m.runRepairRequester },
 		},
 		{name: "disk-watcher", finding: condition.Slow, run: func(m *Member) runFunc { return m.disk.Run }},
 		{name: "service-watcher", finding: condition.Stalled, run: func(m *Member) runFunc { return m.service.Run }},

@@ -4,13 +4,13 @@ import (
 	"time"
 
 	"sluice/runtime/backup/archive"
-	"sluice/runtime/workers"
+	"sluice/runtime/member"
 	"sluice/server/config"
 	"sluice/server/daemon/joining"
 )
 
-func workerOptions(c *config.Config) workers.Options {
-	return workers.Options{
+func workerOptions(c *config.Config) member.Options {
+	return member.Options{
 		LearnerFirst: c.Bool("learner-first"), LearnerRole: c.Text("learner-role"),
 		ReplaceDeadAfter: time.Duration(c.Number("replace-dead-after")),
 		BackupDir:        c.Text("backup-dir"), BackupInterval: time.Duration(c.Number("backup-interval")),
