@@ -7,7 +7,7 @@
 //
 //  1. Add a [Spec] to one of the table_*.go files. Its default must leave etcd's flags meaning what they mean in etcd.
 //     Set Shared if the members must agree on it.
-//  2. Use it. Read a fixed setting with Number, Bool or Text of config.Config. Register a tunable one with [Bind];
+//  2. Use it. Read a fixed setting with Number, Duration, Bool or Text of config.Config. Register a tunable one with [Bind];
 //     its owner starts at the default and is passed any start-up value before clients are served.
 //  3. Run go generate ./server/config ./deploy to update the reference page and the chart.
 //

@@ -5,7 +5,7 @@ const countMax = "1048576"
 
 var operationSpecs = []Spec{
 	{
-		Name: "admin-socket", Type: Text, Field: "AdminSocket",
+		Name: "admin-socket", Type: Text,
 		Help: "Path of the Unix socket for 'sluice tune'. Empty selects a private runtime directory.",
 	},
 	{
@@ -41,11 +41,11 @@ var operationSpecs = []Spec{
 			"flags of the same names.",
 	},
 	{
-		Name: "transport", Type: Text, Default: "native", Field: "Transport", Choices: []string{"native", "grpc-go"},
+		Name: "transport", Type: Text, Default: "native", Choices: []string{"native", "grpc-go"},
 		Help: "HTTP/2 implementation that serves gRPC.",
 	},
 	{
-		Name: "grpc-stream-workers", Type: Count, Default: "256", Field: "GRPCStreamWorkers", ZeroIsDefault: true,
+		Name: "grpc-stream-workers", Type: Count, Default: "256", Min: "0", ZeroIsDefault: true,
 		Help: "Number of goroutines kept for reuse by gRPC calls.",
 	},
 	{
@@ -54,25 +54,25 @@ var operationSpecs = []Spec{
 		Help: "Maximum number of expired leases revoked per second.",
 	},
 	{
-		Name: "learner-promote-lag", Type: Entries, Field: "LearnerPromoteLag", Shared: true,
+		Name: "learner-promote-lag", Type: Entries, Min: "0", Shared: true,
 		Help: "Promote a learner automatically once it is at most this many entries behind. 0 disables it.",
 	},
 	{
-		Name: "learner-serves-reads", Type: Bool, Field: "LearnerServesReads",
+		Name: "learner-serves-reads", Type: Bool,
 		Help: "Serve linearizable reads, watches and lease queries while this member is a learner.",
 	},
 	{
-		Name: "auth-recheck-watches", Type: Bool, Default: "true", Field: "AuthRecheckWatches", Shared: true,
+		Name: "auth-recheck-watches", Type: Bool, Default: "true", Shared: true,
 		Help: "End a watch or an Observe call when its user loses the permission to read its keys. If false, it goes " +
 			"on receiving new values, as in etcd.",
 	},
 	{
-		Name: "guard-member-add", Type: Bool, Field: "GuardMemberAdd", Shared: true,
+		Name: "guard-member-add", Type: Bool, Shared: true,
 		Help: "Reject a new member if adding it as a voter would leave no live quorum, or if its peer URL is " +
 			"already in use.",
 	},
 	{
-		Name: "disk-stall-max", Type: Duration, Field: "DiskStallMax", Min: "0",
+		Name: "disk-stall-max", Type: Duration, Min: "0",
 		Help: "Report a WAL write that takes longer than this, and transfer leadership. 0 reports it after the election " +
 			"timeout, and transfers within a minute.",
 	},
@@ -87,11 +87,11 @@ var operationSpecs = []Spec{
 			"at most 512 MiB. A negative value disables the reserve.",
 	},
 	{
-		Name: "snapshot-keep", Type: Duration, Default: "5m", Field: "SnapshotKeep", Min: "0",
+		Name: "snapshot-keep", Type: Duration, Default: "5m", Min: "0",
 		Help: "How long an interrupted snapshot transfer stays resumable. 0 disables resuming.",
 	},
 	{
-		Name: "health-needs-leader", Type: Bool, Field: "HealthNeedsLeader",
+		Name: "health-needs-leader", Type: Bool,
 		Help: "Report NOT_SERVING to gRPC health checks after an election timeout without a leader, or while the " +
 			"disk is stalled.",
 	},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"sluice/runtime/settings"
 )
@@ -90,6 +91,9 @@ func (c *Config) Number(name string) int64 {
 		return field.Int()
 	}
 }
+
+// Duration returns the value of a setting that is a duration.
+func (c *Config) Duration(name string) time.Duration { return time.Duration(c.Number(name)) }
 
 // Bool returns the value of a boolean setting.
 func (c *Config) Bool(name string) bool { return c.field(settings.MustLookup(name)).Bool() }

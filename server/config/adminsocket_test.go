@@ -9,7 +9,7 @@ func TestAdminSocketFromEverySource(t *testing.T) {
 		"variable": {Args: []string{"sluice"}, Environ: []string{"ETCD_ADMIN_SOCKET=/a/b"}},
 		"file":     {Args: []string{"sluice", "--config-file=f"}, ReadFile: file},
 	} {
-		if out := Parse(in); out.Config == nil || out.Config.AdminSocket != "/a/b" {
+		if out := Parse(in); out.Config == nil || out.Config.Text("admin-socket") != "/a/b" {
 			t.Errorf("%s: got %+v", source, out)
 		}
 	}

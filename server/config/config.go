@@ -96,7 +96,6 @@ type Config struct {
 	TokenKind                string            // as Prepare reads AuthToken: simple, jwt, or empty for none
 	TokenOptions             map[string]string // likewise
 	AuthTokenTTL             time.Duration
-	AuthRecheckWatches       bool
 	BcryptCost               uint
 	ClientTLS, PeerTLS       TLS
 	ClientAutoTLS            bool
@@ -121,26 +120,17 @@ type Config struct {
 	LogRotation     bool
 	LogRotationJSON string
 
-	// Sluice's own.
+	// Sluice's own. Most have no field: their rows in the settings table declare them, and they are read by name.
 	Mailboxes            Mailboxes
 	RaftUncommittedBytes uint64
-	RaftLogBytes         int64  // 0: the stage's default
-	ValueCacheBytes      int64  // 0: the stage's default
-	ReadBudgetBytes      int64  // 0: the stage's default
-	WatchWindowBytes     int64  // 0: the stage's default
-	GRPCStreamWorkers    uint   // 0: the transport's default
-	Transport            string // native or grpc-go: what serves gRPC connections
+	RaftLogBytes         int64 // 0: the stage's default
+	ValueCacheBytes      int64 // 0: the stage's default
+	ReadBudgetBytes      int64 // 0: the stage's default
+	WatchWindowBytes     int64 // 0: the stage's default
 	RevokesPerSecondMax  int
-	LearnerPromoteLag    uint64 // entries; 0 is off
-	LearnerServesReads   bool
-	GuardMemberAdd       bool
-	DiskStallMax         time.Duration // 0: the election timeout
-	SnapshotKeep         time.Duration // 0: a broken transfer is not gone on with
 	Trace                Trace
-	HealthNeedsLeader    bool
 	AdmissionShares      string   // as package runtime/shares reads them
 	Tune                 []string // name=value: of settings that can be changed while the member runs
-	AdminSocket          string   // path of the admin socket; empty selects a private runtime directory
 	ConfigFile           string
 	Origins              map[string]settings.Origin // of what was given, by the flag's name
 	Ignored              []IgnoredSetting           // unusable variables and file keys

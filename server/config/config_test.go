@@ -64,8 +64,8 @@ func TestDefaults(t *testing.T) {
 		{"retention", c.AutoCompactionRetention, time.Duration(0)},
 		{"single port", c.SinglePort, true},
 		{"gates", c.FeatureGates.String(), ""},
-		{"disk stall", c.DiskStallMax, time.Duration(0)},
-		{"snapshots kept", c.SnapshotKeep, 5 * time.Minute},
+		{"disk stall", c.Duration("disk-stall-max"), time.Duration(0)},
+		{"snapshots kept", c.Duration("snapshot-keep"), 5 * time.Minute},
 	} {
 		if !reflect.DeepEqual(v.got, v.want) {
 			t.Errorf("%s is %v, want %v", v.name, v.got, v.want)
@@ -111,10 +111,10 @@ func TestEffectiveValues(t *testing.T) {
 		{"origins", c.CORS, []string{"http://x:1", "https://y:443"}},
 		{"revisions", c.AutoCompactionRetention, time.Duration(1000)},
 		{"mailbox", c.Mailboxes, Mailboxes{Apply: 1, PeerLog: 2}},
-		{"disk stall", c.DiskStallMax, 3 * time.Second},
-		{"snapshots kept", c.SnapshotKeep, time.Duration(0)},
-		{"health", c.HealthNeedsLeader, true},
-		{"learner", c.LearnerServesReads, true},
+		{"disk stall", c.Duration("disk-stall-max"), 3 * time.Second},
+		{"snapshots kept", c.Duration("snapshot-keep"), time.Duration(0)},
+		{"health", c.Bool("health-needs-leader"), true},
+		{"learner", c.Bool("learner-serves-reads"), true},
 		{"traces", c.Trace, Trace{
 			Queued: 50 * time.Millisecond, Exporter: ExporterHTTP, TLS: true, CAFile: "ca.pem", SpansPerSecond: 10_000,
 			Headers: map[string]string{"x": "a=b", "y": "c"},
@@ -255,7 +255,7 @@ trace-span-queue: 9
 	if c.Name != "n1" || c.DataDir != "/data" || c.Heartbeat != 500*time.Millisecond || c.Election != 5*time.Second ||
 		c.AutoCompactionRetention != 5*time.Minute || c.ClientTLS.CertFile != "c" || !c.SocketReusePort ||
 		c.InitialCluster != "n1=http://localhost:2380" || c.Mailboxes.Watch != 7 || c.Mailboxes.PeerControl != 8 ||
-		c.DiskStallMax != 2*time.Second || c.SnapshotKeep != time.Second || !c.HealthNeedsLeader || !c.LearnerServesReads || len(c.CORS) != 0 ||
+		c.Duration("disk-stall-max") != 2*time.Second || c.Duration("snapshot-keep") != time.Second || !c.Bool("health-needs-leader") || !c.Bool("learner-serves-reads") || len(c.CORS) != 0 ||
 		!c.EnableTracing || c.Trace.Slow != 20*time.Millisecond || c.Trace.Headers["a"] != "b" || c.Trace.RingBytes != 4096 ||
 		c.Trace.SpanQueue != 9 || c.Trace.TLS ||
 		c.AdvertiseClientURLs.String() != DefaultListenClientURLs || !c.FeatureGates.Enabled(GateLeaseCheckpoint) ||

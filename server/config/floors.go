@@ -14,7 +14,7 @@ const (
 )
 
 func checkReplaceDeadAfter(c *Config) error {
-	after := time.Duration(c.Number("replace-dead-after"))
+	after := c.Duration("replace-dead-after")
 	floor := max(replaceDeadElectionsMin*c.Election, replaceDeadAfterMin)
 	if after <= 0 || after >= floor {
 		return nil

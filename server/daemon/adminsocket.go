@@ -21,7 +21,7 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 		return nil
 	}
 	options := adminsocket.Options{
-		DataDir: d.cfg.DataDir, Path: d.cfg.AdminSocket, NoLink: !d.cfg.Bool("admin-socket-link"),
+		DataDir: d.cfg.DataDir, Path: d.cfg.Text("admin-socket"), NoLink: !d.cfg.Bool("admin-socket-link"),
 		Network: d.machine.Network,
 		Unreferenced: func(err error) {
 			d.log.Warn("commands cannot find the admin socket by --data-dir; use --endpoints", zap.Error(err))
@@ -41,7 +41,7 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 		return nil
 	}
 	path := l.Addr().String()
-	if d.cfg.AdminSocket == "" && path == filepath.Join(d.cfg.DataDir, datadir.AdminLink) {
+	if d.cfg.Text("admin-socket") == "" && path == filepath.Join(d.cfg.DataDir, datadir.AdminLink) {
 		d.log.Warn("no usable runtime directory; the admin socket is in the data directory, "+
 			"which some tools then cannot copy; set --admin-socket", zap.String("path", path))
 	}

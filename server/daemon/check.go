@@ -83,8 +83,8 @@ func Check(c *config.Config, features []Feature, now time.Time) (results []Check
 	if dir := c.Text("backup-dir"); dir != "" {
 		add("backup-dir", checkDirectory(dir))
 	}
-	if c.AdminSocket != "" {
-		add("admin-socket", cmp.Or(adminsocket.CheckPath(c.AdminSocket), checkDirectory(filepath.Dir(c.AdminSocket))))
+	if c.Text("admin-socket") != "" {
+		add("admin-socket", cmp.Or(adminsocket.CheckPath(c.Text("admin-socket")), checkDirectory(filepath.Dir(c.Text("admin-socket")))))
 	}
 	if c.TokenKind == "jwt" {
 		add("auth-token", checkTokenKeys(c))

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -56,10 +57,7 @@ func (d *Daemon) network(cfg member.NetworkConfig) (member.Network, error) {
 // snapshotKeep converts --snapshot-keep for the transport, where 0 selects the default and a negative value disables
 // it.
 func snapshotKeep(c *config.Config) time.Duration {
-	if c.SnapshotKeep == 0 {
-		return -1
-	}
-	return c.SnapshotKeep
+	return cmp.Or(c.Duration("snapshot-keep"), -1)
 }
 
 // localAddr returns the source address for peer connections, or nil to let the system choose.

@@ -116,7 +116,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	pages := web.Config{
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
 		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist,
-		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace, ServedElsewhere: d.servedElsewhere,
+		LearnerServesReads: c.Bool("learner-serves-reads"), LowSpace: d.member.LowSpace, ServedElsewhere: d.servedElsewhere,
 	}
 	d.adminRoutes = d.adminConfig()
 	d.serveFeatures(&pages)

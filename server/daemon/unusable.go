@@ -21,7 +21,7 @@ func ignoreUnusable(c *config.Config, features []Feature) {
 		}
 	}
 	_ = c.Tolerate(joining.CheckState)
-	_ = c.Tolerate(func(c *config.Config) error { return adminsocket.CheckPath(c.AdminSocket) })
+	_ = c.Tolerate(func(c *config.Config) error { return adminsocket.CheckPath(c.Text("admin-socket")) })
 }
 
 // ignoreFailed ignores a setting whose path has failed with err, unless it comes from a flag.

@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"time"
-
 	"sluice/runtime/backup/archive"
 	"sluice/runtime/member"
 	"sluice/server/config"
@@ -12,10 +10,10 @@ import (
 func workerOptions(c *config.Config) member.Options {
 	return member.Options{
 		LearnerFirst: c.Bool("learner-first"), LearnerRole: c.Text("learner-role"),
-		ReplaceDeadAfter: time.Duration(c.Number("replace-dead-after")),
-		BackupDir:        c.Text("backup-dir"), BackupInterval: time.Duration(c.Number("backup-interval")),
+		ReplaceDeadAfter: c.Duration("replace-dead-after"),
+		BackupDir:        c.Text("backup-dir"), BackupInterval: c.Duration("backup-interval"),
 		BackupKeep:    int(c.Number("backup-keep")),
-		ScrubInterval: time.Duration(c.Number("scrub-interval")),
+		ScrubInterval: c.Duration("scrub-interval"),
 		AutoRepair:    c.Bool("auto-repair"), AutoDefrag: c.Bool("auto-defrag"),
 		Archive: archiveOptions(c), Pin: joining.Pin(c),
 
@@ -24,8 +22,8 @@ func workerOptions(c *config.Config) member.Options {
 }
 
 func archiveOptions(c *config.Config) archive.Options {
-	o := archive.Options{Recipients: c.Text("archive-recipient"), Keep: time.Duration(c.Number("archive-keep"))}
+	o := archive.Options{Recipients: c.Text("archive-recipient"), Keep: c.Duration("archive-keep")}
 	o.URL, o.Endpoint, o.Credentials = c.Text("archive-url"), c.Text("archive-endpoint"), c.Text("archive-credentials")
-	o.SSE, o.Interval = c.Text("archive-sse"), time.Duration(c.Number("archive-interval"))
+	o.SSE, o.Interval = c.Text("archive-sse"), c.Duration("archive-interval")
 	return o
 }
