@@ -69,6 +69,7 @@
 //     outage comparison and the tests of slow-request verdicts depend on real time, so they repeat a disturbed run.
 //   - A member's log is asynchronous. Use testkit.AwaitLog for a line, and testkit.WholeLog for its absence. The flag
 //     -slow-log finds tests that read too early.
+//   - On busy cores, a member rightly reports slow stages. A test that expects a quiet status uses testkit.OnlyBusy.
 //   - Virtual time fixes neither the order of goroutines nor Raft's random timeouts. Assert terms and bounds that depend
 //     on them on a seeded core or in the simulator.
 //   - Run each new test with ".ci/run stress -run NAME PACKAGE", which uses 1, 2 and 16 processors.

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package embed_test
 
 import (

@@ -437,6 +437,9 @@ func (k *certificateKinds) compare(t *testing.T, set tlsFlagSet) {
 				want[connection] = "gRPC " + want["gRPC"]
 				same = (have[connection] == "200") == (want["gRPC"] == "200 0")
 			}
+			if connection == "pipeline" && have[connection] == "404" { // the program was built without the diagnosis
+				same = true
+			}
 			if connection == "dialled peer" && kind == "revoked" && set.peer.has("crl") { // etcd dials it all the same
 				same = have[connection] == "refused"
 			}

@@ -16,7 +16,7 @@ import (
 	"sluice/tests/testkit/longtest"
 )
 
-var states = flag.Uint64("states", longtest.PickForIntegration[uint64](10, 400), "number of generated states")
+var states = flag.Uint64("states", longtest.PickOfThree[uint64](10, 130, 400), "number of generated states")
 
 const (
 	// serviceMax is how long a majority may take to commit and apply a write. One slow disk adds slowSyncsMax of its

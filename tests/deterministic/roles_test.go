@@ -16,7 +16,7 @@ import (
 	"sluice/tests/testkit/longtest"
 )
 
-var roleSeeds = flag.Uint64("role-seeds", longtest.PickForIntegration[uint64](2, 30), "number of seeds for learner roles")
+var roleSeeds = flag.Uint64("role-seeds", longtest.PickOfThree[uint64](2, 10, 30), "number of seeds for learner roles")
 
 // rolesSimulation is a run in which leaders promote learners and replace dead voters. The decisions and their guard
 // are the shipped code. The status requests between members are modelled.

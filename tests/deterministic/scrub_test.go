@@ -11,7 +11,7 @@ import (
 	"sluice/tests/testkit/longtest"
 )
 
-var scrubSeeds = flag.Uint64("scrub-seeds", longtest.PickForIntegration[uint64](1, 30), "number of seeds for scrubbing")
+var scrubSeeds = flag.Uint64("scrub-seeds", longtest.PickOfThree[uint64](1, 10, 30), "number of seeds for scrubbing")
 
 // scrubSimulation runs the members' scrubbers under faults, while their data is damaged and repaired.
 type scrubSimulation struct {

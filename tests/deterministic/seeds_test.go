@@ -16,7 +16,7 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 1, "first seed")
-	seeds        = flag.Uint64("seeds", longtest.PickForIntegration[uint64](12, 600), "number of seeds")
+	seeds        = flag.Uint64("seeds", longtest.PickOfThree[uint64](12, 200, 600), "number of seeds")
 	failuresMax  = flag.Int("failures", 1, "stop after this many failed seeds")
 	printTrace   = flag.Bool("print-trace", false, "print every message, sync and fault")
 	outcomesOnly = flag.Bool("outcomes-only", false, "skip the checks of write ordering, which fail before harm is done")

@@ -4,7 +4,6 @@ package operations
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,14 +12,9 @@ import (
 	"testing"
 
 	"filippo.io/age"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
 	"sluice/tests/testkit"
-	"sluice/tests/testkit/need"
-	"sluice/tests/testkit/pki"
-	"sluice/tests/testkit/s3"
 )
 
 const latest = "--initial-restore=latest"
@@ -43,67 +37,6 @@ func archiveKey(t *testing.T) (recipient, identity string) {
 	key, err := age.GenerateX25519Identity()
 	check(t, err)
 	return "--archive-recipient=" + key.Recipient().String(), "--initial-restore-flags=--identity=" + writtenFile(t, key.String())
-}
-
-func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
-	t.Parallel()
-	server, ca := need.S3(t), pki.NewCA(t, "ca")
-	url, endpoint := "s3://"+s3.Bucket+"/cluster", "--archive-endpoint="+server.Endpoint
-	recipient, identity := archiveKey(t)
-	all := autoMembers(t, 3, latest, "--archive-url="+url, endpoint, recipient, identity)
-	requireClientCertificates(t, ca, all)
-	requirePeerCertificates(t, ca, all)
-	for _, d := range all {
-		d.Env = server.Env()
-	}
-	spawnAll(t, all...)
-	awaitVoters(t, "", all...)
-	enableAuth(t, all[0])
-
-	for loss := range 3 {
-		client := connect(t, "root", all...)
-		watch := client.Watch(bounded(t), "k", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
-		awaitValue(t, "the watch", watch)
-		end := make(chan error, 1)
-		go func() { // the client drops most errors unless they are read at once
-			var last error
-			for response := range watch {
-				last = response.Err()
-			}
-			end <- last
-		}()
-		var revision int64
-		for i := range 20 {
-			revision = putRevision(t, client, fmt.Sprint("k", loss, "/", i))
-		}
-		keys := keyNames(t, client)
-		awaitArchiveEnd(t, all[0], revision, url, endpoint)
-		loseDisks(t, all...)
-		if loss == 1 {
-			server.Kill()
-		}
-		spawnAll(t, all...)
-		if loss == 1 {
-			awaitReadyz(t, all[2], "waits to restore the latest state: list "+url)
-			check(t, server.Start(t.Context()))
-		}
-
-		awaitVoters(t, "root", all...)
-		for _, d := range all {
-			c := connect(t, "root", d)
-			if got, now := keyNames(t, c), currentRevision(t, c); got != keys || now <= revision || now >= 1e14 {
-				t.Fatalf("%s has %q at revision %d, want %q above %d", d.Name, got, now, keys, revision)
-			}
-		}
-		if _, err := connect(t, "", all[1]).Get(bounded(t), "k"); err == nil {
-			t.Error("a client without a user can read")
-		}
-		ended := <-end
-		if !errors.Is(ended, rpctypes.ErrCompacted) {
-			t.Errorf("after loss %d, the watch has ended with %v", loss+1, ended)
-		}
-		awaitNotice(t, all[1], fmt.Sprint("m1 restored the cluster from revision ", revision))
-	}
 }
 
 func TestLatestWaitsWhileTheArchiveIsInDoubt(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"testing"
+	"time"
 
 	"sluice/tests/testkit/s3dir"
 )
@@ -29,4 +30,21 @@ func TestFounderThatSeesAnOutdatedArchiveIsReported(t *testing.T) {
 	awaitNotice(t, all[2], "founded an empty cluster")
 	loseAndReturn(t, all)
 	wantKeyNames(t, "k0 k1", all...)
+}
+
+func TestRestoreBesideASlowStoreRaisesTheRevision(t *testing.T) {
+	t.Parallel()
+	all, s3, archive := startOnS3(t, 1)
+	snapshot := saveSnapshot(t, connect(t, "", all[0]))
+	var seen int64
+	for range 2 {
+		loseAndReturn(t, all)
+		seen = putArchived(t, all[0], archive, "k1")
+	}
+	s3.Set(s3dir.Faults{Delay: 2 * time.Second})
+	giveFlags(all, "--initial-restore="+snapshot)
+	loseAndReturn(t, all)
+	if got := putRevision(t, connect(t, "", all[0]), "k2"); got <= seen {
+		t.Errorf("the revision has fallen from %d to %d", seen, got)
+	}
 }

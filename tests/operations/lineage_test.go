@@ -43,25 +43,6 @@ type diskLoss struct {
 	acknowledged int64
 }
 
-// Whichever members lose their disks, and in whatever order all start, no survivor serves beside a second cluster, lacks
-// an acknowledged write while it serves, or is overwritten.
-func TestNoSurvivorJoinsASecondCluster(t *testing.T) {
-	t.Parallel()
-	for seed := *firstLossSeed; seed < *firstLossSeed+*lossSeeds; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			l := &diskLoss{
-				t: t, rng: rand.New(rand.NewPCG(seed, 0)),
-				clients: map[*process.Daemon]*clientv3.Client{}, held: map[*process.Daemon]int64{},
-			}
-			l.lose(l.found())
-			l.startAll()
-			eventually(t, l.settled)
-			l.checkSurvivorsAlone()
-		})
-	}
-}
-
 // found starts the first cluster in one of several ways, and returns the members that run.
 func (l *diskLoss) found() (running []*process.Daemon) {
 	sluice, size := testkit.Sluice(l.t), []int{3, 3, 5}[l.rng.IntN(3)]

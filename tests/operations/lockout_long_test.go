@@ -3,13 +3,18 @@
 package operations
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc/connectivity"
 
 	"sluice/bench/process"
+	"sluice/internal/condition"
 	"sluice/tests/testkit"
+	"sluice/tests/testkit/need"
 	"sluice/tests/testkit/pki"
 )
 
@@ -33,4 +38,42 @@ func TestRevokedCertificateLosesItsOpenConnections(t *testing.T) {
 	if state != connectivity.Ready {
 		t.Errorf("the other client's connection is %s", state)
 	}
+}
+
+func TestClientThatKeepsTheOldCAIsReported(t *testing.T) {
+	t.Parallel()
+	oldCA, newCA := pki.NewCA(t, "old"), pki.NewCA(t, "new")
+	files := newSecrets(t, byRename, oldCA, oldCA.Issue(t, "member"))
+	d := testkit.Member(t, testkit.Sluice(t), files.flags("--")...)
+	address := "https://" + need.Address(t)
+	d.Extra = append(d.Extra, "--listen-client-urls="+d.Client+","+address)
+	testkit.Start(t, d)
+	app := connect(t, "", &process.Daemon{Client: address, TLS: oldCA.Issue(t, "app").TLS(oldCA)})
+	check(t, errOf(app.Put(bounded(t), "k", "v")))
+	wantFinding := func(text string) {
+		t.Helper()
+		eventually(t, func(ctx context.Context) error {
+			_, _, err := fetch(ctx, address+"/version", newCA.Issue(t, "operator").TLS(newCA))
+			got := findingsOfKinds(clusterStatus(t, d), condition.Lockout)
+			if !strings.Contains(got, text) {
+				return fmt.Errorf("the findings are %q, want %q", got, text)
+			}
+			return err
+		})
+		_, page, err := fetch(bounded(t), d.Client+"/metrics", nil)
+		check(t, err)
+		if !strings.Contains(page, `sluice_condition{kind="lockout",runbook="new-clients-cannot-connect"} 1`) {
+			t.Error("the metric of the alert SluiceClientsLockedOut is missing")
+		}
+	}
+
+	files.trust(oldCA, newCA)
+	files.present(newCA.Issue(t, "member"))
+	files.trust(newCA)
+	wantFinding("from before it trusted that CA: 1.")
+
+	check(t, d.Stop())
+	testkit.Start(t, d)
+	go app.Watch(t.Context(), "k") // keeps the client dialling
+	wantFinding("keep failing to connect")
 }

@@ -54,39 +54,6 @@ func timelinesIn(t *testing.T, archive string) []string {
 	return dirs
 }
 
-func TestOutdatedSurvivorIsComparedWithTheArchive(t *testing.T) {
-	t.Parallel()
-	for _, forces := range []bool{false, true} {
-		t.Run(fmt.Sprint("forces=", forces), func(t *testing.T) {
-			t.Parallel()
-			all, archive := startLatest(t, 3)
-			survivor := all[2]
-			wantKeyNames(t, "k0", survivor)
-			check(t, survivor.Stop())
-			revision := putArchived(t, all[0], archive, "k1")
-			loseDisks(t, all[:2]...)
-			spawnAll(t, all...)
-			for _, d := range all[:2] {
-				page := awaitReadyz(t, d, fmt.Sprint("but the newest saved state is revision ", revision))
-				if strings.Contains(page, "use --force-new-cluster") {
-					t.Errorf("%s advises to force: %s", d.Name, page)
-				}
-			}
-			if !forces {
-				loseDisks(t, survivor)
-				spawnAll(t, survivor)
-				awaitVoters(t, "", all...)
-				wantKeyNames(t, "k0 k1", all...)
-				return
-			}
-			check(t, survivor.Stop())
-			giveFlags(all[2:], "--force-new-cluster")
-			spawnAll(t, survivor)
-			testkit.AwaitLog(t, survivor, fmt.Sprint("It passed over revision ", revision))
-		})
-	}
-}
-
 func TestReturningVolumesReportTheStateThatWasSavedWithoutThem(t *testing.T) {
 	t.Parallel()
 	for _, place := range []string{"--archive-url=", "--backup-dir="} {

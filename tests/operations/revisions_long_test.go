@@ -3,6 +3,7 @@
 package operations
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,5 +32,27 @@ func TestPrintedBumpIsRefusedWhereItHasBeenUsed(t *testing.T) {
 	restoreCluster(t, sluiceRestore(t), backup, c, newToken, string(printedBump.Find(out)))
 	if got := currentRevision(t, connect(t, "", first)); got <= reached {
 		t.Errorf("revision %d follows %d", got, reached)
+	}
+}
+
+// Clients keep running through a generated series of restores and forced starts. None may see a revision decrease or
+// return with other contents, and the watcher's cache must follow the store.
+func TestRevisionNamesOneState(t *testing.T) {
+	t.Parallel()
+	for seed := *recoverySeed; seed < *recoverySeed+*recoverySeeds; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			s := startSeries(t, seed)
+			recoveries := slices.Repeat([]func(){
+				func() { s.restoreByCommand(1) }, func() { s.restoreByCommand(3) },
+				func() { s.restoreAtStart(1) }, func() { s.restoreAtStart(3) },
+				func() { s.force(len(s.copies) - 1) }, func() { s.force(s.rng.IntN(len(s.copies))) },
+			}, 2)
+			for _, i := range s.rng.Perm(len(recoveries)) {
+				s.serveAndFail()
+				recoveries[i]()
+			}
+			s.write()
+		})
 	}
 }

@@ -20,6 +20,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/bench/process"
+	"sluice/tests/testkit"
 )
 
 const (
@@ -115,7 +116,8 @@ type status struct {
 
 func (m *machine) status(ctx context.Context) (s status) {
 	out, err := exec.CommandContext(ctx, m.Program, "status", "-o", "json", "--data-dir", m.Dir).Output()
-	s.ok = json.Unmarshal(out, &s) == nil && err == nil
+	s.ok = json.Unmarshal(out, &s) == nil &&
+		(err == nil || testkit.OnlyBusy(ctx, m.Program, "status", "--data-dir", m.Dir))
 	return s
 }
 

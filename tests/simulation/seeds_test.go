@@ -72,10 +72,8 @@ func chosenSeeds(t *testing.T) iter.Seq[uint64] {
 	case *seedFlag != 0:
 		return slices.Values(slices.Repeat([]uint64{*seedFlag}, *timesFlag))
 	}
-	if longtest.Integration() {
-		return slices.Values([]uint64{48, 1, 2, 3, 4, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 392393292419})
-	}
-	return slices.Values([]uint64{5, 6})
+	fixed := []uint64{5, 48, 1, 2, 3, 4, 15, 392393292419, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17}
+	return slices.Values(fixed[:longtest.PickOfThree(1, 8, len(fixed))])
 }
 
 // seedsFrom counts up from first until the time is over.

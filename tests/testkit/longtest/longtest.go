@@ -37,6 +37,9 @@ func PickForIntegration[T any](short, full T) T {
 	return short
 }
 
+// PickOfThree returns the value for the form of the tests.
+func PickOfThree[T any](unit, integration, long T) T { return [...]T{unit, integration, long}[form] }
+
 // Includes reports whether a case of a test runs. Without the tag long, only the chosen ones do.
 func Includes(name string, chosen ...string) bool { return Enabled() || slices.Contains(chosen, name) }
 
