@@ -27,7 +27,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/bench/command/host"
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 	"sluice/bench/process"
 	"sluice/bench/programs"
 	"sluice/bench/report/saved"

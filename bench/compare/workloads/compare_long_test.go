@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 
 	"sluice/tests/testkit/external"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"sluice/bench/command/host"
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
 

@@ -11,7 +11,7 @@ import (
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
 	"sluice/bench/compare"
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 )
 
 const about = `Runs the same workloads against Sluice and etcd 3.7.4, and ends with a table of ratios. All ` +

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 	"sluice/bench/report/chart"
 	"sluice/bench/report/saved"
 	"sluice/bench/stats"

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 	"sluice/bench/report/chart"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"

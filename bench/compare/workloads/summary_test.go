@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 	"sluice/bench/report/term"
 )
 

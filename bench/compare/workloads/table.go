@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"sluice/bench/compare/workloads/workload"
+	workload "sluice/bench/compare/rows"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package workload
+package rows
 
 // politely needs priorities of threads.
 func politely() {}

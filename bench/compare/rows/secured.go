@@ -1,4 +1,4 @@
-package workload
+package rows
 
 // W15: the same with TLS.
 func secured(s Settings) Family {

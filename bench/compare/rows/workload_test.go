@@ -1,4 +1,4 @@
-package workload
+package rows
 
 import (
 	"math/rand/v2"
