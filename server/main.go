@@ -6,9 +6,4 @@ import (
 	"sluice/server/cli"
 )
 
-func main() {
-	cli.Main(
-		cli.Tool("local", command.LocalSummary, command.Local),
-		cli.Tool("bench", command.BenchSummary, command.Bench),
-	)
-}
+func main() { cli.Main(command.Local, command.Bench) }

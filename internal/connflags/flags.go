@@ -4,14 +4,15 @@ package connflags
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 )
 
-// aliases maps Sluice's own spellings to etcdctl's.
-var aliases = map[string]string{"endpoint": "endpoints", "token": "auth-jwt-token", "timeout": "command-timeout"}
+// Aliases maps Sluice's own spellings to etcdctl's.
+var Aliases = map[string]string{"endpoint": "endpoints", "token": "auth-jwt-token", "timeout": "command-timeout"}
 
 // Flags are the values of the connection flags. A copy can read variables without changing the original.
 type Flags struct {
@@ -22,21 +23,19 @@ type Flags struct {
 	Timeout, DialTimeout            time.Duration
 	KeepAliveTime, KeepAliveTimeout time.Duration
 
-	parsed *flag.FlagSet
+	// Given reports whether the command line has a flag, in any spelling. name is etcdctl's.
+	Given func(name string) bool
 }
 
-// Register adds the flags to fs. timeout is the default of --command-timeout.
-func (f *Flags) Register(fs *flag.FlagSet, timeout time.Duration) {
-	*f = Flags{InsecureTransport: true, Timeout: timeout, DialTimeout: 5 * time.Second, parsed: fs}
-	f.bound().VisitAll(func(one *flag.Flag) { fs.Var(one.Value, one.Name, one.Usage) })
-	for alias, name := range aliases {
-		fs.Func(alias, "", func(value string) error { return fs.Set(name, value) })
-	}
+// Define sets the defaults, and returns the flags without their aliases. timeout is the default of --command-timeout.
+func (f *Flags) Define(timeout time.Duration, given func(name string) bool) *pflag.FlagSet {
+	*f = Flags{InsecureTransport: true, Timeout: timeout, DialTimeout: 5 * time.Second, Given: given}
+	return f.bound()
 }
 
 // bound returns a flag set that writes to f.
-func (f *Flags) bound() *flag.FlagSet {
-	fs := flag.NewFlagSet("", flag.ContinueOnError)
+func (f *Flags) bound() *pflag.FlagSet {
+	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.StringVar(&f.Endpoints, "endpoints", f.Endpoints, "comma-separated client `URLs`; also --endpoint")
 	fs.StringVar(&f.CACert, "cacert", f.CACert, "CA `file` for verifying the members")
 	fs.StringVar(&f.Cert, "cert", f.Cert, "client certificate `file`")
@@ -55,17 +54,11 @@ func (f *Flags) bound() *flag.FlagSet {
 }
 
 // Has reports whether name is a connection flag, in any spelling.
-func Has(name string) bool { return aliases[name] != "" || new(Flags).bound().Lookup(name) != nil }
+func Has(name string) bool { return Aliases[name] != "" || new(Flags).bound().Lookup(name) != nil }
 
 // Variable returns the environment variable of a flag.
 func Variable(name string) string {
 	return "ETCDCTL_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
-}
-
-// Given reports whether the command line has the flag, in any spelling. name is etcdctl's.
-func (f *Flags) Given(name string) (given bool) {
-	f.parsed.Visit(func(one *flag.Flag) { given = given || one.Name == name })
-	return given
 }
 
 // Value returns the value of a flag as text.
@@ -89,7 +82,7 @@ func (f *Flags) ReadVariables(getenv func(string) string) error {
 		"password":       f.Given("auth-jwt-token") || f.Given("user") && strings.Contains(f.User, ":"),
 		"auth-jwt-token": f.Given("user") || getenv(Variable("user")) != "",
 	}
-	f.bound().VisitAll(func(one *flag.Flag) {
+	f.bound().VisitAll(func(one *pflag.Flag) {
 		value := getenv(Variable(one.Name))
 		if value != "" && !f.Given(one.Name) && !skipped[one.Name] && one.Value.Set(value) != nil {
 			failures = append(failures, fmt.Errorf("invalid value %q for %s", value, Variable(one.Name)))

@@ -1,92 +1,100 @@
-// Package help describes a command as data. The same Page is printed for --help, and becomes the shell completion, the
-// man page and the command reference.
+// Package help lays out the help of a cobra command. The man page and the command reference use the same entries.
+//
+// cobra's default layout does not wrap lines. Its templates are no alternative, because text/template makes the linker
+// keep every exported method of the program.
 package help
 
 import (
-	"io"
+	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"sluice/internal/text"
 )
 
-// Page is the help of one command.
-type Page struct {
-	Text       string // the usage lines and the description
-	Commands   []Command
-	Flags      []Flag
-	Connection []Flag // the connection flags, if they are listed apart
-	Notes      string // follows the flags
-}
+const (
+	// Notes is the annotation of a command that holds the text below its flags.
+	Notes = "notes"
+	// Connection is the annotation that puts a flag into the separate list of connection flags.
+	Connection = "connection"
+)
 
-// Command is a subcommand.
-type Command struct{ Name, Summary string }
+// Entry is a subcommand or a flag as it is typed, with its description.
+type Entry struct{ Name, Summary string }
 
-// Flag is one entry of a list of flags.
-type Flag struct {
-	Name, Short string
-	Value       string // a placeholder or a quoted default; empty if the flag takes no value
-	Help        string
-}
-
-// String returns the flag as it is typed.
-func (f Flag) String() string {
-	typed := strings.TrimSpace("--" + f.Name + " " + f.Value)
-	if f.Short != "" {
-		return "-" + f.Short + ", " + typed
-	}
-	return typed
-}
-
-// Recorder is an output that receives a command's Page instead of its text. Commands in public packages can thus
-// describe themselves without exporting anything.
-type Recorder struct{ Page Page }
-
-// Write discards p.
-func (*Recorder) Write(p []byte) (int, error) { return len(p), nil }
-
-// Write prints the page, or hands it to a Recorder.
-func Write(out io.Writer, p Page) error {
-	if r, ok := out.(*Recorder); ok {
-		r.Page = p
-		return nil
-	}
-	_, err := io.WriteString(out, p.String())
-	return err
-}
-
-// String returns the page as --help prints it.
-func (p Page) String() string {
-	paragraphs := []string{strings.TrimSpace(p.Text) + "\n"}
-	if len(p.Commands) > 0 {
-		list := "Commands (each has its own --help):\n"
-		for _, c := range p.Commands {
-			list += entry(c.Name, c.Summary)
-		}
-		paragraphs = append(paragraphs, list)
-	}
-	add := func(heading string, flags []Flag) {
-		for _, f := range flags {
-			heading += entry(f.String(), f.Help)
-		}
-		if len(flags) > 0 {
-			paragraphs = append(paragraphs, heading)
+// Commands lists the visible subcommands of cmd.
+func Commands(cmd *cobra.Command) (entries []Entry) {
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			entries = append(entries, Entry{sub.Name(), sub.Short})
 		}
 	}
-	add("Flags:\n", p.Flags)
-	add("Connection flags (etcdctl's variables, such as ETCDCTL_CACERT, apply where no flag is given):\n", p.Connection)
-	if p.Notes != "" {
-		paragraphs = append(paragraphs, strings.TrimSpace(p.Notes)+"\n")
-	}
-	return strings.Join(paragraphs, "\n")
+	return entries
 }
 
-func entry(name, description string) string {
+// Flags lists the visible flags except --help, in the order of their definition.
+func Flags(set *pflag.FlagSet) (own, connection []Entry) {
+	unsorted := *set
+	unsorted.SortFlags = false
+	unsorted.VisitAll(func(f *pflag.Flag) {
+		switch _, isConnection := f.Annotations[Connection]; {
+		case f.Hidden || f.Name == "help":
+		case isConnection:
+			connection = append(connection, flagEntry(f))
+		default:
+			own = append(own, flagEntry(f))
+		}
+	})
+	return own, connection
+}
+
+// flagEntry describes a flag. The word in backquotes in its usage text is the placeholder for its value.
+func flagEntry(f *pflag.Flag) Entry {
+	placeholder, usage := pflag.UnquoteUsage(f)
+	name := "--" + f.Name
+	if f.Shorthand != "" {
+		name = "-" + f.Shorthand + ", " + name
+	}
+	if f.NoOptDefVal == "" {
+		name += " " + strings.ToUpper(placeholder)
+	}
+	switch {
+	case slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue):
+	case f.Value.Type() == "string":
+		usage += " (default " + strconv.Quote(f.DefValue) + ")"
+	default:
+		usage += " (default " + f.DefValue + ")"
+	}
+	return Entry{name, usage}
+}
+
+// Format returns the text that --help prints for cmd and its subcommands. cmd.Long begins with the usage lines.
+func Format(cmd *cobra.Command, subcommands []Entry) string {
+	own, connection := Flags(cmd.Flags())
+	page := cmd.Long + "\n" + list("Commands (each has its own --help):", subcommands) + list("Flags:", own) +
+		list("Connection flags (etcdctl's variables, such as ETCDCTL_CACERT, apply where no flag is given):",
+			connection)
+	if notes := cmd.Annotations[Notes]; notes != "" {
+		page += "\n" + notes + "\n"
+	}
+	return page
+}
+
+func list(heading string, entries []Entry) string {
+	if len(entries) == 0 {
+		return ""
+	}
 	const indent = "                      "
-	switch name = "  " + name; {
-	case description == "":
-		return name + "\n"
-	case len(name)+2 > len(indent):
-		return name + "\n" + text.Wrap(indent, indent, description)
+	out := "\n" + heading + "\n"
+	for _, e := range entries {
+		if name := "  " + e.Name; len(name)+2 > len(indent) {
+			out += name + "\n" + text.Wrap(indent, indent, e.Summary)
+		} else {
+			out += text.Wrap(name+indent[len(name):], indent, e.Summary)
+		}
 	}
-	return text.Wrap(name+indent[len(name):], indent, description)
+	return out
 }

@@ -1,4 +1,4 @@
-// Package cli is the sluice program. It dispatches subcommands and owns all process-wide state: signals, the exit
+// Package cli is the sluice program. It has the tree of commands, and owns all process-wide state: signals, the exit
 // status, garbage collector pacing, gRPC's logger and systemd notification.
 package cli
 
@@ -6,15 +6,20 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"path/filepath"
 	goruntime "runtime"
+	"strings"
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
 	"sluice/server/admin/adminclient"
 	"sluice/server/cli/charthook"
+	"sluice/server/cli/cmdline"
 	"sluice/server/config"
+	"sluice/server/daemon"
 	"sluice/server/logging"
 )
 
@@ -26,7 +31,7 @@ type Invocation struct {
 }
 
 // Main runs the program with the built-in and the extra subcommands. It does not return.
-func Main(extra ...Command) {
+func Main(extra ...daemon.Command) {
 	std := logging.Streams{Stdout: os.Stdout, Stderr: os.Stderr}
 	if os.Getenv(charthook.Variable) != "" {
 		os.Exit(charthook.Run(context.Background(), os.Getenv, os.Stdout))
@@ -39,7 +44,7 @@ func Main(extra ...Command) {
 }
 
 // run runs the subcommand named by the first argument, or else a member.
-func run(in Invocation, extra []Command) (code int, received os.Signal) {
+func run(in Invocation, extra []daemon.Command) (code int, received os.Signal) {
 	var notices []config.Notice
 	notices, in.Environ = checkArchitecture(goruntime.GOARCH, in.Environ)
 	if len(notices) > 0 && notices[0].Level >= zap.ErrorLevel {
@@ -48,11 +53,13 @@ func run(in Invocation, extra []Command) (code int, received os.Signal) {
 		}
 		return 1, nil
 	}
-	commands := allCommands(extra)
-	if len(in.Args) > 1 && !isFlag(in.Args[1]) {
-		return runCommand(in, commands)
+	if len(in.Args) < 2 || strings.HasPrefix(in.Args[1], "-") {
+		return runMember(in, notices, extra)
 	}
-	return runMember(in, notices, commands)
+	root := Root(extra...)
+	// The program may be installed under the name etcd.
+	root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: filepath.Base(in.Args[0])}
+	return cmdline.Run(context.Background(), root, in.Args[1:], in.Environ, in.Stdout, in.Stderr)
 }
 
 // exit ends the process. It raises a received signal again, so that the parent sees it in the exit status.

@@ -1,12 +1,14 @@
 package cli
 
 import (
-	"context"
-	"io"
-	"os"
-	"slices"
+	"strings"
 
+	"github.com/spf13/cobra"
+
+	"sluice/runtime/settings"
+	"sluice/server/access/redact"
 	"sluice/server/cli/archive"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/doctor"
 	"sluice/server/cli/gateway"
 	"sluice/server/cli/restore"
@@ -17,59 +19,60 @@ import (
 	"sluice/server/proxy"
 )
 
-// Command is a subcommand.
-type Command struct {
-	Name    string
-	Summary string // one line for the usage text
-	// Run returns the exit code, or the signal that stopped the command, which Main then raises again.
-	Run func(Invocation) (code int, received os.Signal)
-}
+const programSummary = "a consistent key-value store that replaces etcd"
 
-// Tool returns a subcommand that handles signals itself. run gets the arguments after the name, and returns the exit
-// code.
-func Tool(name, summary string, run func(args []string, stdout, stderr io.Writer) int) Command {
-	return Command{name, summary, func(in Invocation) (int, os.Signal) {
-		return run(in.Args[2:], in.Stdout, in.Stderr), nil
-	}}
-}
-
-// withEnviron returns a subcommand that also gets the environment.
-func withEnviron(name, summary string, run func(context.Context, []string, []string, io.Writer, io.Writer) int) Command {
-	return Command{name, summary, func(in Invocation) (int, os.Signal) {
-		return run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-	}}
-}
-
-// allCommands returns the subcommands in the order of the help. The extra ones are first, because a newcomer starts
-// with sluice local.
-func allCommands(extra []Command) []Command { return slices.Concat(extra, builtinCommands()) }
-
-func builtinCommands() []Command {
-	commands := []Command{withEnviron(tune.Verb, "Show or change the settings of a running member.", tune.Run)}
+// Root returns the tree of commands, in the order of the help. The extra ones are first, because a newcomer starts with
+// sluice local. A member does not start through the tree: it parses its flags as etcd does.
+func Root(extra ...daemon.Command) *cobra.Command {
+	cobra.EnableCommandSorting = false
+	root := &cobra.Command{
+		Use: "sluice", Short: programSummary, DisableFlagParsing: true, Args: cobra.ArbitraryArgs, RunE: unknownCommand,
+	}
+	for _, build := range extra {
+		root.AddCommand(build())
+	}
+	root.AddCommand(tune.Command())
 	for _, f := range features.All() {
-		for _, c := range f.Commands {
-			commands = append(commands, withEnviron(c.Name, c.Summary, c.Run))
+		for _, build := range f.Commands {
+			root.AddCommand(build())
 		}
 	}
-	return append(commands, []Command{
-		withinMemoryLimit(Command{undo.HistoryVerb, undo.HistorySummary, func(in Invocation) (int, os.Signal) {
-			return undo.History(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}}),
-		withinMemoryLimit(Command{undo.RevertVerb, undo.RevertSummary, func(in Invocation) (int, os.Signal) {
-			return undo.Revert(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}}),
-		withEnviron(doctor.Verb, "Check the data directory of a stopped member.", doctor.Run),
-		withinMemoryLimit(Tool(restore.Verb, restore.Summary, restore.Run)),
-		withinMemoryLimit(Command{archive.Verb, archive.Summary, func(in Invocation) (int, os.Signal) {
-			return archive.Run(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}}),
-		{gateway.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
-			return gateway.Run(in.Args, in.Streams, notifyReady)
-		}},
-		{proxy.Verb, "Run a gRPC proxy in front of a cluster.", func(in Invocation) (int, os.Signal) {
-			host := proxy.Host{Ready: notifyReady, Certificate: daemon.SelfSignedCertificate}
-			return proxy.Run(in.Args, in.Streams, host)
-		}},
-		Tool(completionVerb, "Print the completion script for bash, zsh or fish.", runCompletion),
-	}...)
+	root.AddCommand(
+		withinMemoryLimit(undo.History()),
+		withinMemoryLimit(undo.Revert()),
+		doctor.Command(),
+		withinMemoryLimit(restore.Command()),
+		withinMemoryLimit(archive.Command()),
+		gateway.Command(notifyReady),
+		proxy.Command(proxy.Host{Ready: notifyReady, Certificate: daemon.SelfSignedCertificate}),
+		completionCommand(),
+		versionCommand(),
+	)
+	root.SetHelpCommand(helpCommand())
+	completeMemberFlags(root)
+	return root
+}
+
+// completeMemberFlags lets the shell complete the flags of a member. root never parses them.
+func completeMemberFlags(root *cobra.Command) {
+	for s := range settings.All() {
+		if !s.FileOnly {
+			summary, _, _ := strings.Cut(s.Help, ". ")
+			root.Flags().String(s.Name, "", summary)
+		}
+	}
+	root.Flags().String("config-file", "", "Start a member from a YAML or JSON file")
+	root.Flags().Bool("version", false, "Print the version")
+}
+
+// unknownCommand reports that args[0] is not a command. The message starts with etcd's text, which scripts may match.
+func unknownCommand(root *cobra.Command, args []string) error {
+	root.SuggestionsMinimumDistance = 2
+	suggestion := ""
+	if similar := root.SuggestionsFor(args[0]); len(similar) > 0 && args[0] != "" {
+		suggestion = " Did you mean sluice " + similar[0] + "?"
+	}
+	root.PrintErrf("%q is not a valid flag or command.%s\nsluice help lists the commands.\n",
+		redact.Args(args)[0], suggestion)
+	return cmdline.Exit{Code: 1}
 }

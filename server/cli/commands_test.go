@@ -45,7 +45,7 @@ func TestHelpSaysWhatSluiceIsAndListsLocalFirst(t *testing.T) {
 	for _, arg := range []string{"--help", "-h", "help"} {
 		var out strings.Builder
 		in := Invocation{Args: []string{"sluice", arg}, Streams: logging.Streams{Stdout: &out, Stderr: &out}}
-		run(in, []Command{{Name: "local"}})
+		run(in, extraCommand("local", nil))
 		paragraphs := strings.Split(out.String(), "\n\n")
 		for i, want := range []string{"Sluice is a consistent key-value store", "Commands", "  sluice local\n"} {
 			if i >= len(paragraphs) || !strings.HasPrefix(paragraphs[i], want) {

@@ -1,12 +1,13 @@
 package cli
 
 import (
-	"os"
 	"runtime/debug"
 	"time"
 
+	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"sluice/server/cli/cmdline"
 	"sluice/server/config"
 	"sluice/server/daemon"
 	"sluice/server/memory"
@@ -36,14 +37,17 @@ func detectMemory(d *daemon.Daemon, cfg *config.Config, log *zap.Logger) {
 
 // withinMemoryLimit paces the collector of a command that rebuilds a database as a member's. Its heap gets half of the
 // container's memory. The rest is for the database's pages, or for a member that runs beside it.
-func withinMemoryLimit(c Command) Command {
-	run := c.Run
-	c.Run = func(in Invocation) (int, os.Signal) {
+func withinMemoryLimit(cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		limit, _ := memory.Detect() // one that cannot be read is no limit
-		defer pace(in.Environ, newHeapLimit(limit.Hard/2, zap.NewNop()))()
-		return run(in)
+		defer pace(cmdline.Environ(cmd), newHeapLimit(limit.Hard/2, zap.NewNop()))()
+		return run(cmd, args)
 	}
-	return c
+	for _, sub := range cmd.Commands() {
+		withinMemoryLimit(sub)
+	}
+	return cmd
 }
 
 // softLimit returns the budget, unless that leaves too little room above what a collection cannot free. A fixed limit

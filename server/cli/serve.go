@@ -29,8 +29,8 @@ const failedGrace = time.Second
 // codeRestart, in place of an exit code, makes runMember restart the program.
 const codeRestart = -1
 
-// runMember parses the member's flags and runs it. notices are logged first; commands are listed in the usage text.
-func runMember(in Invocation, notices []config.Notice, commands []Command) (code int, received os.Signal) {
+// runMember parses the member's flags and runs it. notices are logged first; extra commands are for the usage text.
+func runMember(in Invocation, notices []config.Notice, extra []daemon.Command) (code int, received os.Signal) {
 	std := in.Streams
 	out := config.Parse(config.Input{
 		Args: in.Args, Environ: in.Environ, ReadFile: smallfile.Settings.Read, DefaultHost: config.RouteHost,
@@ -40,10 +40,11 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 	switch {
 	case !strings.Contains(out.Stderr, "Usage:\n"):
 	case out.ExitCode == 0: // --help: a pager sees only standard output
-		_, _ = fmt.Fprint(std.Stdout, introduction+" For short help, run sluice help.\n\n", commandUsage(commands))
+		_, _ = fmt.Fprint(std.Stdout, introduction+" For short help, run sluice help.\n\n",
+			commandUsage(Root(extra...)))
 		out.Stdout += "sluice help lists the commands without these flags.\n"
 	default:
-		out.Stderr += commandUsage(commands)
+		out.Stderr += commandUsage(Root(extra...))
 	}
 	_, _ = fmt.Fprint(std.Stderr, out.Stderr)
 	_, _ = fmt.Fprint(std.Stdout, out.Stdout)

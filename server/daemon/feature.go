@@ -2,10 +2,10 @@ package daemon
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"sync"
 
+	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
@@ -41,11 +41,8 @@ type Feature struct {
 	Advise func(now, since report.Report) report.Advice
 }
 
-// Command is a subcommand of the program. Run returns the exit code.
-type Command struct {
-	Name, Summary string
-	Run           func(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int
-}
+// Command builds a subcommand of the program. Package cmdline has its conventions.
+type Command func() *cobra.Command
 
 // Hooks are what a feature does in the life of one member, in this order. Each may be nil.
 type Hooks struct {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"os"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -17,7 +17,6 @@ import (
 	"sluice/runtime/address"
 	"sluice/server/cli/subprogram"
 	"sluice/server/conn/tlsconfig"
-	"sluice/server/logging"
 )
 
 // Verb is the first argument that means this package.
@@ -75,17 +74,18 @@ func (o *options) addFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.debug, "debug", false, "log at debug level")
 }
 
-// Run carries out the verb.
-func Run(args []string, std logging.Streams, host Host) (code int, received os.Signal) {
+// Command returns the verb.
+func Command(host Host) *cobra.Command {
 	var o options
 	return subprogram.Command{
-		Name: Verb, Short: "proxy the etcd API for a cluster", Start: "start the proxy", Flags: o.addFlags,
+		Name: Verb, Short: "Run a gRPC proxy in front of a cluster.",
+		Long: "proxy the etcd API for a cluster", Start: "start the proxy", Flags: o.addFlags,
 		Debug: func() bool { return o.debug },
 		Run:   func(s subprogram.Session) error { return o.run(s, host) },
-	}.Execute(args, std)
+	}.Build()
 }
 
-// Serve runs a proxy with the flags of the start command, until ctx ends. Unlike Run, it leaves signals alone.
+// Serve runs a proxy with the flags of the start command, until ctx ends. Unlike Command, it leaves signals alone.
 func Serve(ctx context.Context, flags []string, log *zap.Logger, host Host) error {
 	var o options
 	set := pflag.NewFlagSet(Verb, pflag.ContinueOnError)

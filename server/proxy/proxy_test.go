@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/server/logging"
+	"sluice/server/cli/cmdline"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )
@@ -230,8 +230,8 @@ func TestRefusals(t *testing.T) {
 		{"--bogus", "\nunknown flag: --bogus"},
 	} {
 		var stdout, stderr bytes.Buffer
-		args := append([]string{"etcd", Verb, "start"}, strings.Fields(c.args)...)
-		code, _ := Run(args, logging.Streams{Stdout: &stdout, Stderr: &stderr}, Host{})
+		args := append([]string{"start"}, strings.Fields(c.args)...)
+		code, _ := cmdline.Run(t.Context(), Command(Host{}), args, nil, &stdout, &stderr)
 		if code != 1 || !strings.HasSuffix(stderr.String(), c.want) {
 			t.Errorf("%s: exit code %d, stderr %s", c.args, code, stderr.String())
 		}

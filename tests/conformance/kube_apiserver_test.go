@@ -17,11 +17,12 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"sluice/bench/process"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/tune"
 	"sluice/tests/testkit/need"
-
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 var (
@@ -448,7 +449,7 @@ func (r *kubeRun) collectionDeleted(t *testing.T) {
 	// The server adds a timestamp to a pod before it deletes it. A quota that is exceeded must allow that.
 	var out strings.Builder
 	quota := []string{"--data-dir", r.store.Dir, "admission-shares=prefix=/registry/pods/:bytes-max=4KiB"}
-	if tune.Run(t.Context(), quota, nil, &out, &out) != 0 {
+	if code, _ := cmdline.Run(t.Context(), tune.Command(), quota, nil, &out, &out); code != 0 {
 		t.Fatal(out.String())
 	}
 	_, err := r.do(t.Context(), http.MethodPost, "/api/v1/namespaces/load/pods",

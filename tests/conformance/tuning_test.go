@@ -16,6 +16,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/runtime/settings"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/tune"
 )
 
@@ -23,7 +24,8 @@ import (
 func tuned(ctx context.Context, t *testing.T, d *process.Daemon, args ...string) []settings.Value {
 	t.Helper()
 	var stdout, stderr strings.Builder
-	if code := tune.Run(ctx, append([]string{"--data-dir", d.Dir, "-o", "json"}, args...), nil, &stdout, &stderr); code != 0 {
+	line := append([]string{"--data-dir", d.Dir, "-o", "json"}, args...)
+	if code, _ := cmdline.Run(ctx, tune.Command(), line, nil, &stdout, &stderr); code != 0 {
 		t.Fatalf("tune %v: exit code %d: %s", args, code, stderr.String())
 	}
 	var list []settings.Value

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"sluice/bench/launch"
 	"sluice/bench/report/term"
 	"sluice/internal/help"
@@ -19,7 +22,7 @@ import (
 // Set is the flags of one command. Flags take one dash or two.
 type Set struct {
 	*flag.FlagSet
-	Commands []help.Command // for the help
+	Commands []help.Entry // for the help
 	usage    string
 }
 
@@ -34,7 +37,7 @@ func New(name, usage string) *Set {
 func (s *Set) Read(args []string, out io.Writer) error {
 	err := s.Parse(args)
 	if errors.Is(err, flag.ErrHelp) {
-		if writeErr := s.help(out); writeErr != nil {
+		if _, writeErr := io.WriteString(out, help.Format(s.Describe(), s.Commands)); writeErr != nil {
 			return writeErr
 		}
 		return err
@@ -67,17 +70,17 @@ func (s *Set) Given(name string) (given bool) {
 	return given
 }
 
-// help lists the flags, except those without a usage text.
-func (s *Set) help(out io.Writer) error {
+// Describe returns a command with the help text and the flags of s. It hides the flags without a usage text.
+func (s *Set) Describe() *cobra.Command {
 	var wrapped strings.Builder
 	term.NewWriter(&wrapped).Linef("%s", s.usage)
-	page := help.Page{Text: wrapped.String(), Commands: s.Commands}
-	s.VisitAll(func(f *flag.Flag) {
-		if f.Usage != "" {
-			page.Flags = append(page.Flags, help.OfFlag(f))
-		}
+	cmd := &cobra.Command{Long: strings.TrimSpace(wrapped.String())}
+	cmd.Flags().AddGoFlagSet(s.FlagSet)
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		f.Hidden = f.Usage == ""
+		f.DefValue = s.Lookup(f.Name).DefValue // pflag takes the current value, which may be a parsed one
 	})
-	return help.Write(out, page)
+	return cmd
 }
 
 // RTT adds --rtt, which sets *d.

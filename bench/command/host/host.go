@@ -33,10 +33,10 @@ type Command struct {
 }
 
 // Listed returns the commands whose name starts with prefix, without that, for a help page.
-func (h Host) Listed(prefix string) (list []help.Command) {
+func (h Host) Listed(prefix string) (list []help.Entry) {
 	for _, c := range h.Commands {
 		if name, ok := strings.CutPrefix(c.Name, prefix); ok {
-			list = append(list, help.Command{Name: name, Summary: c.Summary})
+			list = append(list, help.Entry{Name: name, Summary: c.Summary})
 		}
 	}
 	return list

@@ -38,9 +38,15 @@ type options struct {
 	slowDisk launch.SlowDisk
 }
 
-func parse(h host.Host, args []string) (options, error) {
-	var o options
-	f := flags.New(h.Local, fmt.Sprintf(usage, h.Local))
+// Flags returns the command's flags, for its documentation.
+func Flags(h host.Host) *flags.Set {
+	f, _ := new(options).define(h)
+	return f
+}
+
+// define returns the flags, and a function that validates them after parsing.
+func (o *options) define(h host.Host) (f *flags.Set, finish func() error) {
+	f = flags.New(h.Local, fmt.Sprintf(usage, h.Local))
 	f.IntVar(&o.members, "members", 3, "`number` of members, 1 to 7")
 	f.StringVar(&o.dir, "dir", "", "keep the data in this `directory` (default: a temporary one, removed on exit)")
 	f.IntVar(&o.port, "port", 2379, "client `port` of the first member. Each further member adds 10000, and a "+
@@ -49,15 +55,23 @@ func parse(h host.Host, args []string) (options, error) {
 	f.RTT(&o.rtt)
 	f.SlowDisk(&o.slowDisk)
 	extra := f.Member()
+	return f, func() error {
+		o.extra = extra()
+		if o.members < 1 || o.members > membersMax {
+			return fmt.Errorf("--members must be between 1 and %d", membersMax)
+		}
+		return errors.Join(checkJaeger(),
+			launch.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
+	}
+}
+
+func parse(h host.Host, args []string) (*options, error) {
+	o := new(options)
+	f, finish := o.define(h)
 	if err := f.Read(args, h.Stdout); err != nil {
-		return o, err
+		return nil, err
 	}
-	o.extra = extra()
-	if o.members < 1 || o.members > membersMax {
-		return o, fmt.Errorf("--members must be between 1 and %d", membersMax)
-	}
-	return o, errors.Join(checkJaeger(),
-		launch.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members), o.slowDisk.Check(o.members))
+	return o, finish()
 }
 
 // Run keeps a cluster running until ctx ends.

@@ -31,7 +31,7 @@ Loads Sluice and shows throughput, latency, the time spent in each stage, and tu
 %[2]s
   all           put, get, kubernetes and watch; the default with --endpoints`
 
-var commands = []help.Command{
+var commands = []help.Entry{
 	{Name: "stages", Summary: "the default: measure each stage"},
 	{Name: "sweep", Summary: "measure several values of one or two settings"},
 	{Name: "record", Summary: "record the traffic of a running cluster, for --replay"},
@@ -70,8 +70,15 @@ type StageResults struct {
 
 func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
 
-func parseStages(ctx context.Context, h host.Host, args []string) (*stageOptions, error) {
-	o := &stageOptions{options: options{Host: h}}
+// StagesFlags returns the flags of Stages, for its documentation.
+func StagesFlags(h host.Host) *flags.Set {
+	f, _, _ := new(stageOptions).define(h)
+	return f
+}
+
+// define returns the flags, and the functions of register and registerSpeed that validate them.
+func (o *stageOptions) define(h host.Host) (*flags.Set, func(context.Context) error, func() error) {
+	o.Host = h
 	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
 	f.Commands = slices.Concat(commands, h.Listed(""))
 	finish := o.register(f, "all")
@@ -82,6 +89,12 @@ func parseStages(ctx context.Context, h host.Host, args []string) (*stageOptions
 		"a line each second")
 	finishSpeed := o.registerSpeed(f)
 	f.BoolVar(&o.tables, "details", false, "print every member's stages, mailboxes and gates")
+	return f, finish, finishSpeed
+}
+
+func parseStages(ctx context.Context, h host.Host, args []string) (*stageOptions, error) {
+	o := new(stageOptions)
+	f, finish, finishSpeed := o.define(h)
 	if err := f.Read(args, h.Stdout); err != nil {
 		return nil, err
 	}

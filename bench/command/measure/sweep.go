@@ -71,18 +71,32 @@ type subject interface {
 	close(ctx context.Context) error
 }
 
-func parseSweep(ctx context.Context, h host.Host, args []string) (*sweepOptions, error) {
-	o := &sweepOptions{options: options{Host: h}}
+// SweepFlags returns the flags of Sweep, for its documentation.
+func SweepFlags(h host.Host) *flags.Set {
+	f, _ := new(sweepOptions).define(h)
+	return f
+}
+
+// define returns the flags, and the function of register that validates them.
+func (o *sweepOptions) define(h host.Host) (*flags.Set, func(context.Context) error) {
+	o.Host = h
 	f := flags.New(h.Bench+" sweep", fmt.Sprintf(sweepUsage, h.Bench, workloadHelp()))
 	finish := o.register(f, "put")
-	addAxis := func(text string) error {
-		axis, err := parseAxis(text)
-		o.axes = append(o.axes, axis)
-		return err
-	}
 	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice, and is required with --endpoints "+
-		"(default "+defaultAxis+")", addAxis)
+		"(default "+defaultAxis+")", o.addAxis)
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of runs for each combination of values")
+	return f, finish
+}
+
+func (o *sweepOptions) addAxis(text string) error {
+	axis, err := parseAxis(text)
+	o.axes = append(o.axes, axis)
+	return err
+}
+
+func parseSweep(ctx context.Context, h host.Host, args []string) (*sweepOptions, error) {
+	o := new(sweepOptions)
+	f, finish := o.define(h)
 	err := f.Read(args, h.Stdout)
 	if err == nil {
 		err = finish(ctx)
@@ -92,7 +106,7 @@ func parseSweep(ctx context.Context, h host.Host, args []string) (*sweepOptions,
 			return nil, errors.New("a sweep changes the settings of the cluster in --endpoints: name them with --vary, " +
 				"or leave out --endpoints to use temporary members")
 		}
-		err = addAxis(defaultAxis)
+		err = o.addAxis(defaultAxis)
 	}
 	switch {
 	case err != nil:

@@ -36,8 +36,10 @@ type options struct {
 	rename   bool
 }
 
-func parse(h host.Host, args []string) (*options, error) {
-	o := new(options)
+// Flags returns the command's flags, for its documentation.
+func Flags(h host.Host) *flags.Set { return new(options).define(h) }
+
+func (o *options) define(h host.Host) *flags.Set {
 	f := flags.New(h.Bench+" record", fmt.Sprintf(usage, h.Bench))
 	o.remote.Register(f)
 	f.Lookup("endpoints").Usage = "comma-separated client `URLs` of the cluster to record; also --endpoint"
@@ -46,6 +48,12 @@ func parse(h host.Host, args []string) (*options, error) {
 	f.StringVar(&o.out, "out", "", "write the recording to this new `file`")
 	f.DurationVar(&o.duration, "duration", 5*time.Minute, "watch the writes for this `duration`, of up to 24h")
 	f.BoolVar(&o.rename, "rename", false, "replace the keys' names, but keep their lengths, slashes and shared prefixes")
+	return f
+}
+
+func parse(h host.Host, args []string) (*options, error) {
+	o := new(options)
+	f := o.define(h)
 	if err := f.Read(args, h.Stdout); err != nil {
 		return nil, err
 	}

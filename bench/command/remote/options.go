@@ -33,7 +33,10 @@ type Options struct {
 
 // Register adds the flags to f.
 func (o *Options) Register(f *flags.Set) {
-	o.conn.Register(f.FlagSet, 30*time.Second)
+	o.conn.Define(30*time.Second, f.Given).CopyToGoFlagSet(f.FlagSet)
+	for alias, name := range connflags.Aliases {
+		f.Func(alias, "", func(value string) error { return f.Set(name, value) })
+	}
 	f.Lookup("endpoints").Usage = "comma-separated client `URLs` of a running cluster to load; also --endpoint"
 	f.StringVar(&o.Prefix, "prefix", "/sluice-bench/", "with --endpoints, create the unique key prefix under this `key`")
 }

@@ -10,6 +10,7 @@ import (
 	"sluice/internal/connflags"
 	"sluice/internal/text"
 	"sluice/server/admin"
+	"sluice/server/cli/cmdline"
 )
 
 // checkUnambiguous returns an error if a data directory that the command line does not name has won over etcdctl's
@@ -29,8 +30,8 @@ func (f *Flags) checkUnambiguous(t Target) error {
 			return err
 		}
 	}
-	return UsageError{fmt.Errorf("nothing was changed, because %s may name another cluster than the member in %s: "+
-		"choose one with --endpoints or --data-dir %s", rival, t.DataDir, text.Quote(t.DataDir))}
+	return cmdline.UsageError{Err: fmt.Errorf("nothing was changed, because %s may name another cluster than the "+
+		"member in %s: choose one with --endpoints or --data-dir %s", rival, t.DataDir, text.Quote(t.DataDir))}
 }
 
 // sameCluster reports whether one of endpoints belongs to the cluster of the data directory in t. It compares processes

@@ -1,21 +1,19 @@
 package adminclient
 
 import (
+	"cmp"
 	"errors"
-	"flag"
-	"io"
-	"slices"
-	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"sluice/internal/connflags"
 	"sluice/internal/help"
+	"sluice/server/cli/cmdline"
 )
 
 const defaultTimeout = 10 * time.Second
-
-// OutputFlag describes the flag that an Output is the value of.
-var OutputFlag = help.Flag{Name: "write-out", Short: "w", Value: "FORMAT", Help: "table or json; also -o"}
 
 // OrderHelp describes how Target chooses the member.
 const OrderHelp = `The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, ./default.etcd if it
@@ -31,7 +29,7 @@ const (
 	JSON  Output = "json"
 )
 
-// Set implements flag.Value. It also accepts simple, which is etcdctl's default.
+// Set implements pflag.Value. It also accepts simple, which is etcdctl's default.
 func (o *Output) Set(value string) error {
 	switch Output(value) {
 	case Table, "simple":
@@ -49,11 +47,14 @@ func (o *Output) String() string { return string(*o) }
 // Type implements pflag.Value.
 func (*Output) Type() string { return "format" }
 
-// Register adds the flag to fs in all its spellings.
-func (o *Output) Register(fs *flag.FlagSet) {
+// Register adds the flag to cmd in all its spellings.
+func (o *Output) Register(cmd *cobra.Command) {
 	*o = Table
-	for _, name := range []string{"write-out", "w", "o"} {
-		fs.Var(o, name, "")
+	cmd.Flags().VarP(o, "write-out", "w", "table or json; also -o")
+	cmd.Flags().VarPF(o, "o", "o", "").Hidden = true // a flag can have only one shorthand
+	formats := cobra.FixedCompletions([]string{string(JSON), string(Table)}, cobra.ShellCompDirectiveNoFileComp)
+	for _, name := range []string{"write-out", "o"} {
+		_ = cmd.RegisterFlagCompletionFunc(name, formats) // it fails only for an unknown flag
 	}
 }
 
@@ -70,71 +71,30 @@ type Flags struct {
 
 	dataDir string
 	conn    connflags.Flags
-	environ []string
+	getenv  func(name string) string
 }
 
-// helpRequest is the error of Parse for --help.
-type helpRequest struct{ flags *flag.FlagSet }
+// Register adds the flags to cmd, whose Args must call Load.
+func (f *Flags) Register(cmd *cobra.Command) {
+	f.Output.Register(cmd)
+	connection := f.conn.Define(defaultTimeout, cmd.Flags().Changed)
+	connection.StringVar(&f.dataDir, "data-dir", "",
+		"data `directory` of a member on this machine, instead of --endpoints")
+	connection.VisitAll(func(one *pflag.Flag) { one.Annotations = map[string][]string{help.Connection: nil} })
+	cmd.Flags().AddFlagSet(connection)
+	cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(connflags.Aliases[name], name))
+	})
+	cmd.Annotations = map[string]string{help.Notes: OrderHelp}
+}
 
-func (helpRequest) Error() string { return flag.ErrHelp.Error() }
-
-func (helpRequest) Unwrap() error { return flag.ErrHelp }
-
-// Parse adds the flags to fs and parses args, in which flags and other arguments may be mixed. It returns the other
-// arguments.
-func (f *Flags) Parse(fs *flag.FlagSet, args, environ []string) (rest []string, err error) {
-	f.environ = environ
-	f.conn.Register(fs, defaultTimeout)
-	f.Output.Register(fs)
-	fs.StringVar(&f.dataDir, "data-dir", "", "data `directory` of a member on this machine, instead of --endpoints")
-	fs.SetOutput(io.Discard)
-	for len(args) > 0 {
-		if err := fs.Parse(args); errors.Is(err, flag.ErrHelp) {
-			return nil, helpRequest{fs}
-		} else if err != nil {
-			return nil, err
-		}
-		args = fs.Args()
-		if len(args) > 0 {
-			rest, args = append(rest, args[0]), args[1:]
-		}
-	}
+// Load completes f from the parsed command line and the environment, and validates it. It is a cobra.PositionalArgs.
+func (f *Flags) Load(cmd *cobra.Command, _ []string) error {
+	f.getenv = func(name string) string { return cmdline.Getenv(cmd, name) }
 	f.Endpoint, f.Timeout = f.conn.Endpoints, f.conn.Timeout
 	// The variables may complete the command line, but must not spoil it.
 	if completed := f.conn; completed.ReadVariables(f.getenv) != nil || completed.Check() != nil {
-		return rest, f.conn.Check()
+		return f.conn.Check()
 	}
-	return rest, nil
-}
-
-func (f *Flags) getenv(name string) string { return Getenv(f.environ, name) }
-
-// Getenv returns the value of a variable in a command's environment, or "".
-func Getenv(environ []string, name string) string {
-	for _, pair := range environ {
-		if n, v, _ := strings.Cut(pair, "="); n == name && v != "" {
-			return v
-		}
-	}
-	return ""
-}
-
-// WriteHelp writes a command's help. request is the error of Parse. Flags that the page does not list are added from
-// the flag set, so the help and what is generated from it are always complete.
-func WriteHelp(out io.Writer, page help.Page, request error) {
-	page.Flags = slices.Clone(page.Flags)
-	if asked, ok := errors.AsType[helpRequest](request); ok {
-		asked.flags.VisitAll(func(f *flag.Flag) {
-			_, isOutput := f.Value.(*Output)
-			listed := slices.ContainsFunc(page.Flags, func(other help.Flag) bool { return other.Name == f.Name })
-			switch shared := connflags.Has(f.Name) || f.Name == "data-dir"; {
-			case shared && f.Usage != "":
-				page.Connection = append(page.Connection, help.OfFlag(f))
-			case !shared && !isOutput && !listed:
-				page.Flags = append(page.Flags, help.OfFlag(f))
-			}
-		})
-	}
-	page.Flags, page.Notes = append(page.Flags, OutputFlag), OrderHelp
-	_ = help.Write(out, page) // there is nowhere to report an error
+	return nil
 }

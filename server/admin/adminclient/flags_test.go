@@ -3,8 +3,8 @@ package adminclient
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,7 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/internal/help"
+	"github.com/spf13/cobra"
+
+	"sluice/server/cli/cmdline"
 	"sluice/tests/testkit"
 	"sluice/tests/testkit/pki"
 )
@@ -27,13 +29,14 @@ func resolve(line string) string {
 	}
 	var f Flags
 	var stderr strings.Builder
-	_, err := f.Parse(flag.NewFlagSet("", flag.ContinueOnError), words, environ)
-	if err != nil {
-		return "status 2: " + err.Error()
-	}
-	t, err := f.Target(&stderr)
-	if err != nil {
-		return fmt.Sprintf("status %d: %v", ExitStatus(err), err)
+	var t Target
+	cmd := &cobra.Command{Args: f.Load, RunE: func(*cobra.Command, []string) (err error) {
+		t, err = f.Target(&stderr)
+		return err
+	}}
+	f.Register(cmd)
+	if code, _ := cmdline.Run(context.Background(), cmd, words, environ, io.Discard, &stderr); code != 0 {
+		return fmt.Sprintf("status %d%s", code, &stderr) // the message begins with a colon
 	}
 	c, err := New(t)
 	if err != nil {
@@ -79,7 +82,7 @@ func TestReleasedConnectionFlagsKeepTheirMeaning(t *testing.T) {
 		"ETCD_DATA_DIR=d --data-dir e":      "at e ",
 		"--data-dir d --endpoint a:1":       "at http://a:1 ",
 		"--data-dir d --endpoint=":          "at d ",
-		"-endpoints https://a:1/path,b:2":   "at https://a:1 ",
+		"--endpoints https://a:1/path,b:2":  "at https://a:1 ",
 		"--endpoint https://balancer":       "at https://balancer ",
 		"--endpoint a:1 --cacert ca":        "at https://a:1 tls(ca=true certs=0 unchecked=false needed=true)",
 		"--cert crt --key key --data-dir d": "at d tls(ca=false certs=1 unchecked=false needed=true)",
@@ -221,15 +224,14 @@ func TestFailureNamesAMissingPortAndTheDefault(t *testing.T) {
 }
 
 func TestHelpListsEveryFlagOnce(t *testing.T) {
-	fs := flag.NewFlagSet("", flag.ContinueOnError)
-	fs.Bool("listed", false, "")
-	fs.String("forgotten", "", "a `file`")
-	_, err := new(Flags).Parse(fs, []string{"-h"}, nil)
+	cmd := new(cobra.Command)
+	cmd.Flags().String("own", "", "a `file`")
+	new(Flags).Register(cmd)
 	var out strings.Builder
-	WriteHelp(&out, help.Page{Flags: []help.Flag{{Name: "listed", Help: "unlike --forgotten"}}}, err)
-	for _, want := range []string{"--listed ", "--forgotten FILE ", "--endpoints URLS", "--data-dir ", "-w, "} {
-		if strings.Count(out.String(), "\n  "+want) != 1 || !errors.Is(err, flag.ErrHelp) {
-			t.Errorf("%v: want %q once in:\n%s", err, want, &out)
+	code, _ := cmdline.Run(t.Context(), cmd, []string{"-h"}, nil, &out, io.Discard)
+	for _, want := range []string{"--own FILE ", "--endpoints URLS", "--data-dir ", "-w, "} {
+		if strings.Count(out.String(), "\n  "+want) != 1 || code != 0 {
+			t.Errorf("exit status %d: want %q once in:\n%s", code, want, &out)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"sluice/internal/connflags"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/terminal"
 )
 
@@ -30,21 +31,6 @@ const (
 )
 
 var errEmptyEndpoints = errors.New("--endpoints is empty") // probably an unset shell variable
-
-// UsageError is a mistake in the flags or variables.
-type UsageError struct{ Err error }
-
-func (e UsageError) Error() string { return e.Err.Error() }
-
-func (e UsageError) Unwrap() error { return e.Err }
-
-// ExitStatus returns the exit status of a command that failed with err: 2 for a UsageError, and otherwise 1.
-func ExitStatus(err error) int {
-	if _, usage := errors.AsType[UsageError](err); usage {
-		return exitUsage
-	}
-	return 1
-}
 
 // Target chooses the member and reads the TLS files. It may write notes and a password prompt to stderr.
 func (f *Flags) Target(stderr io.Writer) (Target, error) {
@@ -66,7 +52,7 @@ func (f *Flags) resolve(stderr io.Writer) (Target, error) {
 		}
 	}
 	if err != nil {
-		return t, UsageError{err}
+		return t, cmdline.UsageError{Err: err}
 	}
 	c := &f.conn
 	f.Timeout, t.Token = c.Timeout, c.Token
@@ -76,7 +62,7 @@ func (f *Flags) resolve(stderr io.Writer) (Target, error) {
 	t.User, t.Password = c.User, c.Password
 	if c.Given("password") {
 		if t.User == "" {
-			return t, UsageError{errors.New("--password needs --user")}
+			return t, cmdline.UsageError{Err: errors.New("--password needs --user")}
 		}
 		return t, nil
 	}

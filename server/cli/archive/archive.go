@@ -1,4 +1,3 @@
-// Package archive is the command sluice archive, and has the flags of all commands that read an archive.
 package archive
 
 import (
@@ -7,126 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"text/tabwriter"
 	"time"
 
-	"github.com/spf13/pflag"
-
-	"sluice/internal/help"
 	"sluice/runtime/backup/archive/replay"
 	"sluice/server/admin/adminclient"
-	"sluice/server/cli/timeparse"
 )
-
-// The command's name and its line in the usage text.
-const (
-	Verb    = "archive"
-	Summary = "List or verify a continuous archive, or add a base snapshot."
-)
-
-const (
-	exitFailed = 1
-	exitUsage  = 2
-)
-
-const introduction = `Usage: sluice archive list URL [flags]
-       sluice archive verify URL [--since TIME] [--max-age DURATION] [flags]
-       sluice archive base [flags]
-
-URL is the --archive-url of a cluster: a directory or s3://bucket/prefix. list and verify neither
-change the archive nor contact a cluster.
-
-list shows the ranges of revisions and times that sluice restore can restore. It reads only the
-names of objects, and needs no key.
-
-verify downloads each chain, newest first, replays it as a restore would, and compares the result
-with the next base snapshot. It needs room for one database in $TMPDIR.
-
-base takes other flags; see sluice archive base --help.
-
-The exit status is 0 on success, 1 if the archive is unreadable or verify finds a problem, and 2
-for invalid arguments.`
-
-var commands = []help.Command{
-	{Name: "list", Summary: "show what can be restored"},
-	{Name: "verify", Summary: "replay the archive, and check the result"},
-	{Name: "base", Summary: "make a running cluster upload a base snapshot now"},
-}
-
-type options struct {
-	source replay.Source
-	since  time.Time
-	maxAge time.Duration
-	output adminclient.Output
-}
-
-type action func(context.Context, options, io.Writer) error
-
-func (o *options) flags() *pflag.FlagSet {
-	f := pflag.NewFlagSet(Verb, pflag.ContinueOnError)
-	f.SetOutput(io.Discard)
-	f.SortFlags = false
-	AddFlags(f, &o.source)
-	f.Func("since", "Verify only what restores from this `time` on need, such as 24h, 7d or 2030-01-01T12:00:00Z",
-		func(value string) (err error) {
-			o.since, err = timeparse.Time(value, time.Now())
-			return err
-		})
-	f.Func("max-age", "Make verify fail if the newest restorable point is older than this `duration`",
-		func(value string) (err error) {
-			o.maxAge, err = timeparse.Span(value)
-			return err
-		})
-	f.VarP(&o.output, "write-out", "w", adminclient.OutputFlag.Help)
-	f.VarPF(&o.output, "o", "o", "").Hidden = true
-	return f
-}
-
-// Run runs the command with the arguments after its name, and returns the exit code.
-func Run(args, environ []string, stdout, stderr io.Writer) int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the process
-	if len(args) > 0 && args[0] == "base" {
-		return runBase(ctx, args[1:], environ, stdout, stderr)
-	}
-	var o options
-	f := o.flags()
-	err := f.Parse(args)
-	run := map[string]action{"list": list, "verify": verify}[f.Arg(0)]
-	switch {
-	case err != nil:
-	case run == nil || f.NArg() != 2:
-		err = errors.New("expected list URL, verify URL or base")
-	case f.Arg(0) == "list" && (f.Changed("since") || f.Changed("max-age")):
-		err = errors.New("--since and --max-age are for verify")
-	case o.maxAge < 0:
-		err = errors.New("--max-age must not be negative")
-	}
-	switch {
-	case errors.Is(err, pflag.ErrHelp):
-		_ = help.Write(stdout, help.Page{Text: introduction, Commands: commands, Flags: help.OfPFlags(f)})
-		return 0
-	case err != nil:
-		_, _ = fmt.Fprintf(stderr, "sluice archive: %v\nSee sluice archive --help.\n", err)
-		return exitUsage
-	}
-	o.source.URL = f.Arg(1)
-	o.source.Progress = func(step string, _, total int64) {
-		if total == 0 { // a retry
-			_, _ = fmt.Fprintln(stderr, step)
-		}
-	}
-	if err := run(ctx, o, stdout); err != nil {
-		_, _ = fmt.Fprintf(stderr, "sluice archive: %v\n", err)
-		return exitFailed
-	}
-	return 0
-}
 
 func list(ctx context.Context, o options, out io.Writer) error {
 	histories, err := o.source.List(ctx)

@@ -5,21 +5,23 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/server/cli/cmdline"
 	"sluice/server/report"
 )
 
 func TestMistakesAreExplained(t *testing.T) {
+	const exitFailed, exitUsage = 1, 2
 	empty := t.TempDir()
 	for _, c := range []struct {
 		args []string
 		code int
 		want string
 	}{
-		{[]string{"--help"}, 0, "--identity"},
+		{[]string{"list", "--help"}, 0, "--identity"},
 		{nil, exitUsage, "expected list URL"},
 		{[]string{"list"}, exitUsage, "expected list URL"},
 		{[]string{"prune", empty}, exitUsage, "expected list URL"},
-		{[]string{"list", empty, "--max-age", "1h"}, exitUsage, "are for verify"},
+		{[]string{"list", empty, "--max-age", "1h"}, exitUsage, "unknown flag: --max-age"},
 		{[]string{"verify", empty, "--since", "yesterday"}, exitUsage, "want a duration"},
 		{[]string{"base", empty}, exitUsage, "not to the store"},
 		{[]string{"base", "--data-dir", empty}, exitFailed, empty},
@@ -30,7 +32,8 @@ func TestMistakesAreExplained(t *testing.T) {
 		{[]string{"list", "gs://bucket"}, exitFailed, "s3://bucket/prefix"},
 	} {
 		var out strings.Builder
-		if code := Run(c.args, nil, &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
+		code, _ := cmdline.Run(t.Context(), Command(), c.args, nil, &out, &out)
+		if code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q: status %d and %q, want %d and %q", c.args, code, out.String(), c.code, c.want)
 		}
 	}

@@ -3,48 +3,55 @@ package archive
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"time"
 
-	"sluice/internal/help"
+	"github.com/spf13/cobra"
+
 	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/admin/adminclient"
+	"sluice/server/cli/cmdline"
 	"sluice/server/report"
 )
 
-var baseHelp = help.Page{
-	Text: `Usage: sluice archive base [flags]
+const baseHelp = `Usage: sluice archive base [flags]
 
 Makes a running cluster upload a base snapshot to its archive now, and waits until that is complete.
 Any member with --archive-url can be asked. Without authentication, only --data-dir is accepted.
-The request stays in force if the command is interrupted or the upload fails.`,
-}
+The request stays in force if the command is interrupted or the upload fails.`
 
 const pollInterval = 500 * time.Millisecond
 
-func runBase(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
+func baseCommand() *cobra.Command {
 	flags := adminclient.Flags{Changes: true}
-	rest, err := flags.Parse(flag.NewFlagSet(Verb, flag.ContinueOnError), args, environ)
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("unexpected argument %q: base talks to a member, not to the store", rest[0])
+	cmd := &cobra.Command{
+		Use: "base", Short: "make a running cluster upload a base snapshot now", Long: baseHelp,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return fmt.Errorf("unexpected argument %q: base talks to a member, not to the store", args[0])
+			}
+			return flags.Load(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, stop := cmdline.Interruptible(cmd.Context())
+			defer stop()
+			switch index, err := takeBase(ctx, flags, cmd.ErrOrStderr()); {
+			case err != nil:
+				return err
+			case flags.Output == adminclient.JSON:
+				cmd.Printf("{\"index\": %d}\n", index)
+			default:
+				cmd.Println("The base snapshot is archived.")
+			}
+			return nil
+		},
 	}
-	return adminclient.Execute(Verb+" base", baseHelp, err, stdout, stderr, func(stderr io.Writer) error {
-		index, err := takeBase(ctx, flags, stderr)
-		if err != nil {
-			return err
-		}
-		text := "The base snapshot is archived.\n"
-		if flags.Output == adminclient.JSON {
-			text = fmt.Sprintf("{\"index\": %d}\n", index)
-		}
-		_, _ = io.WriteString(stdout, text) // it has succeeded regardless
-		return nil
-	})
+	flags.Register(cmd)
+	return cmd
 }
 
 func takeBase(ctx context.Context, flags adminclient.Flags, stderr io.Writer) (index uint64, err error) {

@@ -9,7 +9,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -55,7 +54,7 @@ type hook struct {
 // pod's deadline ends a wait that does not succeed.
 func Run(ctx context.Context, getenv func(string) string, out io.Writer) int {
 	h := hook{addRoot: getenv(Variable) == "add-root"}
-	h.Register(flag.NewFlagSet("", flag.ContinueOnError), attemptTimeout)
+	h.Define(attemptTimeout, func(string) bool { return false }) // it reads only variables
 	h.Endpoints = getenv(connflags.Variable("endpoints"))
 	err := h.ReadVariables(getenv)
 	if err == nil {

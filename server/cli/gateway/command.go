@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
@@ -17,7 +18,6 @@ import (
 	"sluice/runtime/address"
 	"sluice/server/access/redact"
 	"sluice/server/cli/subprogram"
-	"sluice/server/logging"
 )
 
 // Verb is the first argument that means this package.
@@ -38,16 +38,17 @@ func (o *options) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.caFile, "trusted-ca-file", "", "CA file for verifying endpoints found by --discovery-srv")
 }
 
-// Run carries out the verb. ready tells the init system that connections are accepted.
-func Run(args []string, std logging.Streams, ready func(*zap.Logger)) (code int, received os.Signal) {
+// Command returns the verb. ready tells the init system that connections are accepted.
+func Command(ready func(*zap.Logger)) *cobra.Command {
 	var o options
 	return subprogram.Command{
-		Name: Verb, Short: "forward TCP connections to an etcd cluster", Start: "start the gateway", Flags: o.addFlags,
+		Name: Verb, Short: "Forward TCP connections to a cluster.",
+		Long: "forward TCP connections to an etcd cluster", Start: "start the gateway", Flags: o.addFlags,
 		Run: func(s subprogram.Session) error {
-			s.Log.Info("Running: ", zap.Strings("args", redact.Args(args)))
+			s.Log.Info("Running: ", zap.Strings("args", redact.Args(os.Args)))
 			return o.run(s, ready)
 		},
-	}.Execute(args, std)
+	}.Build()
 }
 
 func (o *options) run(s subprogram.Session, ready func(*zap.Logger)) error {

@@ -6,18 +6,20 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
 	"sluice/internal/ports"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/subprogram"
 	"sluice/server/conn/clientconn"
 	"sluice/server/conn/drain"
-	"sluice/server/logging"
 	"sluice/tests/testkit/slowlink"
 )
 
@@ -188,6 +190,13 @@ func TestEndpointThatKeepsNoConnectionIsNotPreferred(t *testing.T) {
 	}
 }
 
+// runAsEtcd runs the verb in a program that is named etcd.
+func runAsEtcd(args []string, stdout, stderr io.Writer) (code int, received os.Signal) {
+	root := &cobra.Command{Use: "etcd"}
+	root.AddCommand(Command(nil))
+	return cmdline.Run(context.Background(), root, append([]string{Verb}, args...), nil, stdout, stderr)
+}
+
 // A gateway that would connect to itself does not start.
 func TestRefusals(t *testing.T) {
 	for _, c := range []struct {
@@ -202,7 +211,7 @@ func TestRefusals(t *testing.T) {
 		{"--bogus", "\nunknown flag: --bogus"},
 	} {
 		var stdout, stderr bytes.Buffer
-		code, received := Run([]string{"etcd", Verb, "start", c.args}, logging.Streams{Stdout: &stdout, Stderr: &stderr}, nil)
+		code, received := runAsEtcd([]string{"start", c.args}, &stdout, &stderr)
 		if code != 1 || received != nil || !strings.HasSuffix(stderr.String(), c.want) {
 			t.Errorf("%s: exit code %d, signal %v, stderr %s", c.args, code, received, stderr.String())
 		}
@@ -213,7 +222,7 @@ func TestRefusals(t *testing.T) {
 func TestHelp(t *testing.T) {
 	for _, args := range [][]string{{}, {"bogus"}, {"--help"}, {"start", "--help"}} {
 		var stdout, stderr bytes.Buffer
-		code, _ := Run(append([]string{"etcd", Verb}, args...), logging.Streams{Stdout: &stdout, Stderr: &stderr}, nil)
+		code, _ := runAsEtcd(args, &stdout, &stderr)
 		if code != 0 || !strings.Contains(stdout.String(), "Usage:\n  etcd gateway") {
 			t.Errorf("%v: exit code %d, stdout %s", args, code, stdout.String())
 		}

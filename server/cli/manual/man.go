@@ -1,13 +1,17 @@
+// Package manual generates the man page from the program's tree of commands.
 package manual
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"sluice/internal/help"
 	"sluice/server/admin/adminclient"
+	"sluice/server/config/flagdoc"
 )
 
 // ConnectionHelp introduces the connection flags.
@@ -17,54 +21,71 @@ const ConnectionHelp = "Each of these flags except --data-dir has etcdctl's vari
 // redundantParagraph matches a heading with the paragraph break that it implies.
 var redundantParagraph = regexp.MustCompile(`(?m)^(\.S[HS] .*\n)\.PP\n`)
 
+// ConnectionFlags lists the connection flags, which the manual describes once for all commands.
+func ConnectionFlags() []help.Entry {
+	var cmd cobra.Command
+	new(adminclient.Flags).Register(&cmd)
+	_, connection := help.Flags(cmd.Flags())
+	return connection
+}
+
 // Man returns the program's man page.
-func (c Command) Man(version string) string {
+func Man(root *cobra.Command, version string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, ".TH %s 1 \"\" \"Sluice %s\" \"User Commands\"\n.nh\n.ad l\n", strings.ToUpper(c.Name), version)
-	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH COMMANDS\n", c.Name, roff(c.Summary))
-	for _, cmd := range c.Commands {
-		fmt.Fprintf(&b, ".TP\n.B %s %s\n%s\n", c.Name, roff(cmd.Name), roff(cmd.Summary))
+	name := root.Name()
+	fmt.Fprintf(&b, ".TH %s 1 \"\" \"Sluice %s\" \"User Commands\"\n.nh\n.ad l\n", strings.ToUpper(name), version)
+	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n.SH COMMANDS\n", name, roff(root.Short))
+	for _, e := range help.Commands(root) {
+		fmt.Fprintf(&b, ".TP\n.B %s %s\n%s\n", name, roff(e.Name), roff(e.Summary))
 	}
 	b.WriteString(".SH CONNECTION FLAGS\n" + roff(ConnectionHelp) + "\n")
-	manFlags(&b, c.ConnectionFlags())
-	for _, cmd := range c.Commands {
-		fmt.Fprintf(&b, ".SH %s\n", roff(strings.ToUpper(c.Name+" "+cmd.Name)))
-		cmd.manBody(&b)
-		for i, sub := range cmd.Commands {
-			fmt.Fprintf(&b, ".SS %s\n", roff(c.Name+" "+cmd.Name+" "+sub.Name))
-			sameHelp := func(other Command) bool { return other.Text == sub.Text }
-			if sameHelp(cmd) || slices.ContainsFunc(cmd.Commands[:i], sameHelp) {
-				b.WriteString(roff(sub.Summary) + "; see above.\n")
+	writeFlags(&b, ConnectionFlags())
+	for _, cmd := range root.Commands() {
+		if !cmd.IsAvailableCommand() {
+			continue
+		}
+		fmt.Fprintf(&b, ".SH %s\n", roff(strings.ToUpper(name+" "+cmd.Name())))
+		writeCommand(&b, cmd)
+		for _, sub := range cmd.Commands() {
+			fmt.Fprintf(&b, ".SS %s\n", roff(name+" "+cmd.Name()+" "+sub.Name()))
+			if sub.Long == cmd.Long {
+				b.WriteString(roff(sub.Short) + "; see above.\n")
 			} else {
-				sub.manBody(&b)
+				writeCommand(&b, sub)
 			}
 		}
 	}
 	b.WriteString(".SH RUNNING A MEMBER\n")
-	c.manBody(&b)
+	writeText(&b, flagdoc.Usage+"\n"+flagdoc.Footer)
+	writeFlags(&b, flagdoc.Entries())
 	b.WriteString(".SH SEE ALSO\n.BR etcdctl (1),\nand the manual in the release's docs directory.\n")
 	return redundantParagraph.ReplaceAllString(b.String(), "$1")
 }
 
-func (c Command) manBody(b *strings.Builder) {
-	for paragraph := range strings.SplitSeq(c.Text, "\n\n") {
-		switch {
-		case paragraph == adminclient.OrderHelp:
-		case strings.Contains("\n"+paragraph, "\n ") || strings.HasPrefix(paragraph, "Usage:"): // laid out by hand
-			b.WriteString(".PP\n.nf\n" + roff(paragraph) + "\n.fi\n")
-		default:
-			b.WriteString(".PP\n" + roff(paragraph) + "\n")
-		}
-	}
-	manFlags(b, c.Flags)
-	if c.Connection != nil {
-		b.WriteString(".PP\nIt also takes the connection flags.\n")
+func writeCommand(b *strings.Builder, cmd *cobra.Command) {
+	own, connection := help.Flags(cmd.Flags())
+	writeText(b, cmp.Or(cmd.Long, cmd.Short))
+	writeFlags(b, own)
+	if connection != nil {
+		writeText(b, "It also takes the connection flags.")
+	} else if notes := cmd.Annotations[help.Notes]; notes != "" {
+		writeText(b, notes)
 	}
 }
 
-func manFlags(b *strings.Builder, flags []help.Flag) {
+func writeText(b *strings.Builder, text string) {
+	for paragraph := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
+		if strings.Contains("\n"+paragraph, "\n ") || strings.HasPrefix(paragraph, "Usage:") { // laid out by hand
+			b.WriteString(".PP\n.nf\n" + roff(paragraph) + "\n.fi\n")
+		} else {
+			b.WriteString(".PP\n" + roff(paragraph) + "\n")
+		}
+	}
+}
+
+func writeFlags(b *strings.Builder, flags []help.Entry) {
 	for _, f := range flags {
-		fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n%s\n", roff(f.String()), roff(f.Help))
+		fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n%s\n", roff(f.Name), roff(f.Summary))
 	}
 }
 

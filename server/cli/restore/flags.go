@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
-	"sluice/internal/help"
 	"sluice/runtime/address"
 	"sluice/runtime/restore"
 	"sluice/server/cli/archive"
@@ -55,10 +53,7 @@ type options struct {
 	toTime        string
 }
 
-func (o *options) flags() *pflag.FlagSet {
-	f := pflag.NewFlagSet(Verb, pflag.ContinueOnError)
-	f.SetOutput(io.Discard)
-	f.SortFlags = false
+func (o *options) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.DataDir, "data-dir", "", "Data `directory` to create (default NAME.etcd)")
 	f.StringVar(&o.WALDir, "wal-dir", "", "Separate `directory` for the write-ahead log")
 	f.StringVar(&o.Name, "name", "default", "`Name` of this member")
@@ -81,19 +76,11 @@ func (o *options) flags() *pflag.FlagSet {
 		"`Bytes` of the database to map during the restore (default: as needed)")
 	f.Duration("timeout", 0, "Ignored; accepted for compatibility with etcdutl")
 	f.StringP("write-out", "w", "", "Ignored; accepted for compatibility with etcdutl")
-	return f
 }
 
-func helpPage() help.Page {
-	return help.Page{Text: introduction, Flags: help.OfPFlags(new(options).flags())}
-}
-
-func parse(args []string) (restore.Config, error) {
-	var o options
-	f := o.flags()
-	err := f.Parse(args)
+// resolve validates the parsed command line, and completes o.Config.
+func (o *options) resolve(f *pflag.FlagSet) (err error) {
 	switch {
-	case err != nil:
 	case f.NArg() != 1:
 		err = fmt.Errorf("expected one backup file or archive URL, got %d arguments", f.NArg())
 	case o.Name == "":
@@ -106,7 +93,7 @@ func parse(args []string) (restore.Config, error) {
 		err = cmp.Or(o.resolveBump(f), o.resolveCluster(), o.resolveSource(f, f.Arg(0)))
 	}
 	o.DataDir, o.MappingBytes = cmp.Or(o.DataDir, o.Name+".etcd"), int(o.mappingBytes)
-	return o.Config, err
+	return err
 }
 
 // resolveSource tells a file from an archive, and validates the target.

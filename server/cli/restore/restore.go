@@ -13,57 +13,45 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
-	"sluice/internal/help"
 	"sluice/internal/text"
 	"sluice/runtime/restore"
 )
 
-// The command's name and its line in the usage text.
-const (
-	Verb    = "restore"
-	Summary = "Create a member's data directory from a backup or an archive."
-)
-
-const (
-	exitFailed = 1
-	exitUsage  = 2
-)
-
-// Run runs the command with the arguments after its name, and returns the exit code.
-func Run(args []string, stdout, stderr io.Writer) int {
-	cfg, err := parse(args)
-	switch {
-	case errors.Is(err, pflag.ErrHelp):
-		_ = help.Write(stdout, helpPage())
-		return 0
-	case err != nil:
-		_, _ = fmt.Fprintf(stderr, "sluice restore: %s\nSee sluice restore --help.\n", text.PrintableLines(err.Error()))
-		return exitUsage
+// Command returns sluice restore.
+func Command() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use: "restore", Short: "Create a member's data directory from a backup or an archive.", Long: introduction,
+		Args: func(cmd *cobra.Command, _ []string) error { return o.resolve(cmd.Flags()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd, o.Config) },
 	}
+	o.addFlags(cmd.Flags())
+	return cmd
+}
+
+func run(cmd *cobra.Command, cfg restore.Config) error {
 	stopping := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
 		stopping = append(stopping, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), stopping...)
+	ctx, stop := signal.NotifyContext(cmd.Context(), stopping...)
 	defer stop()
 	// With a handler, a closed pipe only loses the output, and does not end the process with the database staged.
 	pipe := make(chan os.Signal, 1)
 	signal.Notify(pipe, syscall.SIGPIPE)
 	defer signal.Stop(pipe)
 	context.AfterFunc(ctx, stop) // a second signal ends the process
-	cfg.Progress = (&progress{out: stderr, now: time.Now}).report
+	cfg.Progress = (&progress{out: cmd.ErrOrStderr(), now: time.Now}).report
 	result, err := restore.Run(ctx, cfg)
 	if errors.Is(err, context.Canceled) {
-		err = errors.New("interrupted; nothing was restored")
+		return errors.New("interrupted; nothing was restored")
 	}
-	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "sluice restore: %s\n", text.PrintableLines(err.Error()))
-		return exitFailed
+	if err == nil {
+		cmd.Print(summary(cfg, result)) // the restore has succeeded even if this fails
 	}
-	_, _ = io.WriteString(stdout, summary(cfg, result)) // the restore has succeeded regardless
-	return 0
+	return err
 }
 
 func summary(cfg restore.Config, r restore.Result) string {

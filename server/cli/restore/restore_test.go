@@ -1,12 +1,28 @@
 package restore
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spf13/pflag"
+
+	"sluice/runtime/restore"
+	"sluice/server/cli/cmdline"
 )
+
+const exitFailed, exitUsage = 1, 2
+
+func parse(args []string) (restore.Config, error) {
+	var o options
+	f := pflag.NewFlagSet("", pflag.ContinueOnError)
+	o.addFlags(f)
+	err := cmp.Or(f.Parse(args), o.resolve(f))
+	return o.Config, err
+}
 
 func TestFlagsAndTheirDefaults(t *testing.T) {
 	const local = "default=http://localhost:2380 [http://localhost:2380]"
@@ -59,7 +75,7 @@ func TestExitCodesAndMessages(t *testing.T) {
 		"/dev/null":  {exitFailed, "not a regular file"},
 	} {
 		var out strings.Builder
-		code := Run(strings.Fields(args), &out, &out)
+		code, _ := cmdline.Run(t.Context(), Command(), strings.Fields(args), nil, &out, &out)
 		if code != want.code || !strings.Contains(out.String(), want.text) {
 			t.Errorf("%q: exit code %d with %q, want %d with %q", args, code, &out, want.code, want.text)
 		}

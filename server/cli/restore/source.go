@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -38,7 +39,10 @@ func ParseSource(source, flags, endpoint, credentials string) (restore.Config, e
 		return restore.Config{}, err
 	}
 	var o options
-	f := o.flags()
+	f := pflag.NewFlagSet("", pflag.ContinueOnError)
+	f.SetOutput(io.Discard)
+	f.SortFlags = false
+	o.addFlags(f)
 	f.BoolVar(&o.ResetRootPassword, "reset-root-password", false, "") // on several members, the salts would differ
 	o.Archive.Endpoint, o.Archive.Credentials = endpoint, credentials
 	args, err := splitWords(flags)

@@ -6,18 +6,15 @@ package subprogram
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
-	"sluice/internal/help"
-	"sluice/server/access/redact"
+	"sluice/server/cli/cmdline"
 	"sluice/server/config"
 	"sluice/server/logging"
 )
@@ -25,7 +22,8 @@ import (
 // Command is a verb whose only command is "start".
 type Command struct {
 	Name  string // the verb
-	Short string // what it is about
+	Short string // its line in the program's list of commands
+	Long  string // what it is about
 	Start string // what its "start" does
 	Flags func(*pflag.FlagSet)
 	Debug func() bool         // lines of the level debug are wanted; nil: never
@@ -39,43 +37,27 @@ type Session struct {
 	Wait func(ctx context.Context)
 }
 
-// Execute parses args, those of the process, and runs the command. received is the signal that ended it, if one did.
-func (c Command) Execute(args []string, std logging.Streams) (code int, received os.Signal) {
-	std.Stderr = redact.Writer(std.Stderr)
-	var failed error
-	start := &cobra.Command{
-		Use: "start", Short: c.Start,
-		Run: func(*cobra.Command, []string) { received, failed = c.start(std) },
-	}
+// Build returns the verb with its "start". Their help, errors and exit statuses are etcd's, which are cobra's defaults.
+func (c Command) Build() *cobra.Command {
+	start := &cobra.Command{Use: "start", Short: c.Start, RunE: func(cmd *cobra.Command, _ []string) error {
+		received, err := c.start(logging.Streams{Stdout: cmd.OutOrStdout(), Stderr: cmd.ErrOrStderr()})
+		if err != nil {
+			cmd.PrintErrln(err)
+			return cmdline.Exit{Code: 1}
+		}
+		return cmdline.Exit{Signal: received}
+	}}
 	c.Flags(start.Flags())
-	group := &cobra.Command{Use: c.Name, Short: c.Short}
+	group := &cobra.Command{Use: c.Name, Short: c.Short, Long: c.Long}
 	group.AddCommand(start)
-	root := &cobra.Command{Use: filepath.Base(args[0])}
-	root.AddCommand(group)
-	if _, recorded := std.Stdout.(*help.Recorder); recorded { // people get etcd's layout
-		root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { _ = help.Write(std.Stdout, helpPage(cmd)) })
-	}
-	root.SetArgs(args[1:])
-	root.SetOut(std.Stdout)
-	root.SetErr(std.Stderr)
-	if err := root.Execute(); err != nil {
-		fmt.Fprint(std.Stderr, err) // once more, without an end of line, as etcd does
-		return 1, nil
-	}
-	if failed != nil {
-		fmt.Fprintln(std.Stderr, failed)
-		return 1, nil
-	}
-	return 0, received
-}
-
-func helpPage(cmd *cobra.Command) help.Page {
-	page := help.Page{Text: cmd.Short + "\n\nUsage:\n  " + cmd.UseLine(), Flags: help.OfPFlags(cmd.Flags())}
-	for _, sub := range cmd.Commands() {
-		page.Text = cmd.Short + "\n\nUsage:\n  " + cmd.CommandPath() + " [command]"
-		page.Commands = append(page.Commands, help.Command{Name: sub.Name(), Summary: sub.Short})
-	}
-	return page
+	group.SetHelpFunc(group.HelpFunc()) // the default, instead of the one that it would inherit from the program
+	group.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		cmd.PrintErrln(cmd.ErrPrefix(), err)
+		cmd.Println(cmd.UsageString())
+		cmd.PrintErr(err) // once more, without an end of line, as etcd does
+		return cmdline.Exit{Code: 1}
+	})
+	return group
 }
 
 func (c Command) start(std logging.Streams) (received os.Signal, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"sluice/internal/connflags"
 	"sluice/server/admin/adminclient"
+	"sluice/server/cli/cmdline"
 	"sluice/server/report"
 )
 
@@ -45,7 +46,7 @@ func (o *options) connect(stderr io.Writer) (*Client, error) {
 	}
 	if len(target.Endpoints) > 1 && !o.advise && !o.AllMembers {
 		if o.writes() {
-			return nil, adminclient.UsageError{Err: errors.New("ETCDCTL_ENDPOINTS names several members: " +
+			return nil, cmdline.UsageError{Err: errors.New("ETCDCTL_ENDPOINTS names several members: " +
 				"add --cluster to change all, or choose one with --endpoints")}
 		}
 		o.AllMembers = true

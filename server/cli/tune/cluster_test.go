@@ -14,6 +14,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/admin"
+	"sluice/server/cli/cmdline"
 	"sluice/server/report"
 )
 
@@ -21,7 +22,8 @@ import (
 func run(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
 	var out strings.Builder
-	return Run(t.Context(), args, nil, &out, &out), out.String()
+	code, _ = cmdline.Run(t.Context(), Command(), args, nil, &out, &out)
+	return code, out.String()
 }
 
 // remote is a member on another machine, with one setting. Root's password is "secret".

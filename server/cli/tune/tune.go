@@ -1,28 +1,23 @@
 package tune
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
-	"sluice/internal/help"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"sluice/internal/text"
 	"sluice/runtime/settings"
-	"sluice/server/access/redact"
 	"sluice/server/admin/adminclient"
 )
 
-// Verb is the first argument that means this package.
-const Verb = "tune"
-
-const exitUsage = 2
-
-var helpPage = help.Page{
-	Text: `Usage: sluice tune [flags] [name ...] [name=value ...]
+const description = `Usage: sluice tune [flags] [name ...] [name=value ...]
 
 Shows or changes the tunable settings of a running member. If any argument is invalid, nothing
 changes. The value "default" selects a setting's default. Without --save, a change lasts until the
@@ -34,25 +29,13 @@ member stops.
   sluice tune --advise --endpoint 127.0.0.1:2379
   sluice tune --cluster --endpoint 127.0.0.1:2379 --save mailbox-propose=8192
   sluice tune --cluster --endpoint 127.0.0.1:2379 --forget mailbox-propose=default
-  sluice tune --cluster --endpoint 127.0.0.1:2379 --save --set-rule prefix=/jobs/:keys-max=100000`,
-	Flags: []help.Flag{
-		{Name: "advise", Help: "name the cluster's bottleneck in the last minute, and the command to run"},
-		{Name: "cluster", Help: "show or change all members, each over its admin socket if that is on this " +
-			"machine, and otherwise as root over its client URL"},
-		{Name: "save", Help: "keep the named settings across restarts, in the data directory; a saved value " +
-			"overrides the flag, variable or file key"},
-		{Name: "forget", Help: "remove the saved values of the named settings"},
-		{Name: "rules", Help: "list the quotas, weights and rate limits, which are in admission-shares"},
-		{Name: "set-rule", Value: "RULE", Help: "add a rule, or change the given options of the rule for that " +
-			`user or prefix; the value "none" removes an option`},
-		{Name: "remove-rule", Value: "WHO", Help: "remove the rule for user=NAME or prefix=KEY"},
-	},
-}
+  sluice tune --cluster --endpoint 127.0.0.1:2379 --save --set-rule prefix=/jobs/:keys-max=100000`
 
 // options are the parsed arguments.
 type options struct {
 	adminclient.Flags
 	advise, save, forget  bool
+	rules                 bool
 	changes               map[string]string
 	names                 []string // to show; none is all
 	setRules, removeRules []string
@@ -63,35 +46,38 @@ func (o *options) editsRules() bool { return len(o.setRules)+len(o.removeRules) 
 // writes reports whether the command changes anything.
 func (o *options) writes() bool { return len(o.changes) > 0 || o.save || o.forget || o.editsRules() }
 
-var errUsage = errors.New("see sluice tune --help")
-
-// Run carries out the verb. args are those behind it.
-func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) (code int) {
-	stderr = redact.Writer(stderr) // errors quote endpoints
-	o, err := parse(args, environ)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		adminclient.WriteHelp(stdout, helpPage, err)
-		return 0
-	case err != nil:
-		fmt.Fprintf(stderr, "%v; %v\n", err, errUsage)
-		return exitUsage
+// Command returns sluice tune.
+func Command() *cobra.Command {
+	o := &options{changes: map[string]string{}}
+	cmd := &cobra.Command{
+		Use: "tune", Short: "Show or change the settings of a running member.", Long: description,
+		Args: cobra.MatchAll(o.Load, o.check), RunE: o.runAndPrint,
+		ValidArgsFunction: cobra.FixedCompletions(tunableSettings(), cobra.ShellCompDirectiveNoFileComp),
 	}
-	out, err := o.run(ctx, stderr)
+	o.addFlags(cmd.Flags())
+	o.Register(cmd)
+	return cmd
+}
+
+func tunableSettings() (names []string) {
+	for s := range settings.All() {
+		if s.Tunable {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+func (o *options) runAndPrint(cmd *cobra.Command, _ []string) error {
+	out, err := o.run(cmd.Context(), cmd.ErrOrStderr())
 	if o.Output != adminclient.JSON {
 		out = text.PrintableLines(out) // names, values and errors come from the members
 	}
 	if err == nil && o.save && o.Output != "json" {
 		out += "Saved: this lasts across restarts.\n"
 	}
-	if _, errWrite := io.WriteString(stdout, out); err == nil {
-		err = errWrite
-	}
-	if err != nil {
-		fmt.Fprintln(stderr, text.PrintableLines(err.Error()))
-		return adminclient.ExitStatus(err)
-	}
-	return 0
+	_, errWrite := io.WriteString(cmd.OutOrStdout(), out)
+	return cmp.Or(err, errWrite)
 }
 
 // run returns the text to print. With --cluster there can be both a text and an error.
@@ -161,46 +147,46 @@ func (o *options) runCluster(ctx context.Context, client *Client) (out string, e
 	return out, err
 }
 
-func parse(args, environ []string) (*options, error) {
-	o := &options{changes: map[string]string{}}
-	fs := flag.NewFlagSet(Verb, flag.ContinueOnError)
-	fs.BoolVar(&o.advise, "advise", false, "")
-	fs.BoolVar(&o.save, "save", false, "")
-	fs.BoolVar(&o.forget, "forget", false, "")
-	rules := fs.Bool("rules", false, "")
-	fs.Func("set-rule", "", func(rule string) error { o.setRules = append(o.setRules, rule); return nil })
-	fs.Func("remove-rule", "", func(who string) error { o.removeRules = append(o.removeRules, who); return nil })
-	fs.BoolVar(&o.AllMembers, "cluster", false, "")
-	words, err := o.Parse(fs, args, environ)
-	if err != nil {
-		return nil, err
-	}
+func (o *options) addFlags(fs *pflag.FlagSet) {
+	fs.BoolVar(&o.advise, "advise", false, "name the cluster's bottleneck in the last minute, and the command to run")
+	fs.BoolVar(&o.AllMembers, "cluster", false, "show or change all members, each over its admin socket if that is on "+
+		"this machine, and otherwise as root over its client URL")
+	fs.BoolVar(&o.save, "save", false, "keep the named settings across restarts, in the data directory; a saved value "+
+		"overrides the flag, variable or file key")
+	fs.BoolVar(&o.forget, "forget", false, "remove the saved values of the named settings")
+	fs.BoolVar(&o.rules, "rules", false, "list the quotas, weights and rate limits, which are in admission-shares")
+	fs.StringArrayVar(&o.setRules, "set-rule", nil, "add a `rule`, or change the given options of the rule for that "+
+		`user or prefix; the value "none" removes an option`)
+	fs.StringArrayVar(&o.removeRules, "remove-rule", nil, "remove the rule for this `owner`: user=NAME or prefix=KEY")
+}
+
+func (o *options) check(_ *cobra.Command, words []string) error {
 	for _, w := range words {
 		if err := o.word(w); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if *rules || o.editsRules() {
+	if o.rules || o.editsRules() {
 		o.names = append(o.names, rulesSetting)
 	}
 	_, replacesRules := o.changes[rulesSetting]
 	switch named := len(o.names)+len(o.changes) > 0; {
 	case o.advise && named:
-		return nil, errors.New("--advise takes no settings")
+		return errors.New("--advise takes no settings")
 	case o.save && o.forget:
-		return nil, errors.New("--save and --forget exclude each other")
-	case *rules && (o.save || o.forget) && !o.editsRules(), o.forget && o.editsRules():
-		return nil, errors.New("to save or forget all rules, name " + rulesSetting + " instead")
+		return errors.New("--save and --forget exclude each other")
+	case o.rules && (o.save || o.forget) && !o.editsRules(), o.forget && o.editsRules():
+		return errors.New("to save or forget all rules, name " + rulesSetting + " instead")
 	case o.save && !named:
-		return nil, errors.New("--save needs a name=value, or a name to save its current value")
+		return errors.New("--save needs a name=value, or a name to save its current value")
 	case o.forget && !named:
-		return nil, errors.New("--forget needs a name, or a name=value to change the current value too")
+		return errors.New("--forget needs a name, or a name=value to change the current value too")
 	case replacesRules && o.editsRules():
-		return nil, errors.New(rulesSetting + "=... replaces all rules, so it excludes --set-rule and --remove-rule")
+		return errors.New(rulesSetting + "=... replaces all rules, so it excludes --set-rule and --remove-rule")
 	case strings.Contains(o.Endpoint, ",") && !o.advise && !o.AllMembers:
-		return nil, errors.New("several endpoints need --cluster or --advise")
+		return errors.New("several endpoints need --cluster or --advise")
 	}
-	return o, nil
+	return nil
 }
 
 // word takes one argument that is no flag.

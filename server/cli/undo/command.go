@@ -8,67 +8,47 @@ package undo
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
-	"os"
-	"os/signal"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
-	"sluice/internal/help"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"sluice/server/admin/adminclient"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/timeparse"
 )
 
-const exitKeysLeft = 3
-
 // errKeysLeft is the result of a revert that finished without reverting every key that it could have.
-var errKeysLeft = errors.New("some keys were not reverted")
+var errKeysLeft = cmdline.Exit{Code: 3, Err: errors.New("some keys were not reverted")}
 
 // command is sluice history or sluice revert.
 type command interface {
-	// parse reads the command's own flags, and the connection flags into f.
-	parse(f *adminclient.Flags, args, environ []string) error
 	// offline reports whether the command needs no cluster. If so, run gets none.
 	offline() bool
 	run(ctx context.Context, c *cluster, out printer) error
 }
 
-// execute runs cmd and returns the exit code.
-func execute(cmd command, verb string, page help.Page, args, environ []string, stdout, stderr io.Writer) int {
-	flags := adminclient.Flags{AllMembers: true}
-	err := cmd.parse(&flags, args, environ)
-	status := adminclient.Execute(verb, page, err, stdout, stderr, func(stderr io.Writer) error {
-		err = run(cmd, &flags, stdout, stderr)
-		return err
-	})
-	if errors.Is(err, errKeysLeft) {
-		return exitKeysLeft
-	}
-	return status
-}
-
-func run(cmd command, flags *adminclient.Flags, stdout, stderr io.Writer) (err error) {
+// execute connects to the cluster that flags name, and runs action.
+func execute(cmd *cobra.Command, flags *adminclient.Flags, action command) (err error) {
 	var target adminclient.Target
-	if !cmd.offline() { // before signals are caught, so that they end a password prompt
-		if target, err = flags.Target(stderr); err != nil {
+	if !action.offline() { // before signals are caught, so that they end a password prompt
+		if target, err = flags.Target(cmd.ErrOrStderr()); err != nil {
 			return err
 		}
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := cmdline.Interruptible(cmd.Context())
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the process
 	var c *cluster
-	if !cmd.offline() {
-		if c, err = connect(ctx, target, flags.Timeout, stderr); err != nil {
+	if !action.offline() {
+		if c, err = connect(ctx, target, flags.Timeout, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
 		defer c.close()
 	}
-	return cmd.run(ctx, c, newPrinter(stdout, flags.Output == "json"))
+	return action.run(ctx, c, newPrinter(cmd.OutOrStdout(), flags.Output == adminclient.JSON))
 }
 
 // parseKey reads a key or a prefix, which may be quoted as in the output.
@@ -93,8 +73,8 @@ func parseSingleKey(text string) (span, error) {
 }
 
 // timeFlag adds a flag that takes a time, or a duration that is counted back from now.
-func timeFlag(flags *flag.FlagSet, name string, t *time.Time) {
-	flags.Func(name, "", func(text string) (err error) {
+func timeFlag(flags *pflag.FlagSet, t *time.Time, name, usage string) {
+	flags.Func(name, usage, func(text string) (err error) {
 		*t, err = timeparse.Time(text, time.Now())
 		if err == nil && t.IsZero() { // which stands for an absent flag
 			return errors.New("that is too long ago")
@@ -104,8 +84,8 @@ func timeFlag(flags *flag.FlagSet, name string, t *time.Time) {
 }
 
 // revisionFlag adds a flag that takes a revision. The revision stays 0 if the flag is absent.
-func revisionFlag(flags *flag.FlagSet, name string, revision *int64) {
-	flags.Func(name, "", func(text string) (err error) {
+func revisionFlag(flags *pflag.FlagSet, revision *int64, name, usage string) {
+	flags.Func(name, usage, func(text string) (err error) {
 		if *revision, err = strconv.ParseInt(text, 10, 64); err != nil || *revision < 1 {
 			return errors.New("a revision is a number from 1 up")
 		}

@@ -13,6 +13,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
+
+	"sluice/server/cli/cmdline"
 )
 
 // store is a model of a server's keys.
@@ -227,12 +229,12 @@ func TestInvalidArgumentsAreRefusedBeforeConnecting(t *testing.T) {
 		"revert --exact-key=a --from=f --etcd-prefix=/b": "needs --namespace",
 		"revert --prefix=a --from=f --apply no":          `unexpected argument "no"`,
 	} {
-		words, run := strings.Fields(args), History
-		if words[0] == RevertVerb {
-			run = Revert
+		words, cmd := strings.Fields(args), History()
+		if words[0] == "revert" {
+			cmd = Revert()
 		}
 		var stdout, stderr bytes.Buffer
-		code := run(words[1:], []string{"ETCD_DATA_DIR=" + t.TempDir()}, &stdout, &stderr)
+		code, _ := cmdline.Run(t.Context(), cmd, words[1:], []string{"ETCD_DATA_DIR=" + t.TempDir()}, &stdout, &stderr)
 		if code != 2 || !strings.Contains(stderr.String(), want) || stdout.Len() > 0 {
 			t.Errorf("%s: exit code %d and %q, want %d and %q", args, code, stderr.String(), 2, want)
 		}

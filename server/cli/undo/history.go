@@ -4,28 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/internal/help"
 	"sluice/runtime/backup/archive/replay"
-	"sluice/server/access/redact"
 	"sluice/server/admin/adminclient"
 )
 
-// The name of sluice history, and its line in the usage text.
-const (
-	HistoryVerb    = "history"
-	HistorySummary = "List the changes of a key or a prefix, deletions included."
-)
-
-var historyHelp = help.Page{
-	Text: `Usage: sluice history KEY [--from URL] [flags]
+const historyHelp = `Usage: sluice history KEY [--from URL] [flags]
        sluice history --prefix PREFIX [--from URL] [flags]
 
 Lists the changes that the cluster still has, oldest first, and ends at the current revision. If
@@ -33,28 +24,24 @@ compaction has removed older ones, it says so and starts with the keys that exis
 A key may be quoted as in the output. -o json prints one object per line, with whole values.
 
 With --from, it lists the changes in the archive instead, with their times and users, and needs no
-cluster. A time that starts with ~ is not exact.`,
-	Flags: []help.Flag{
-		{Name: "prefix", Value: "PREFIX", Help: "list the changes of all keys with this prefix"},
-		{Name: "from-revision", Value: "N", Help: "start at revision N"},
-		{Name: "only-deleted", Help: "list only deletions"},
-		{Name: "from", Value: "URL", Help: "read the archive at this --archive-url; this needs room for one " +
-			"database in $TMPDIR"},
-		{Name: "since", Value: "TIME", Help: "with --from, start at this time, such as 90m, 14:05 or " +
-			"2030-01-01T12:00:00Z"},
-		{Name: "until", Value: "TIME", Help: "with --from, end at this time"},
-	},
-}
+cluster. A time that starts with ~ is not exact.`
 
-// History runs sluice history with the arguments after its name, and returns the exit code.
-func History(args, environ []string, stdout, stderr io.Writer) int {
-	h := &history{}
+// History returns sluice history.
+func History() *cobra.Command {
+	h, flags := &history{}, &adminclient.Flags{AllMembers: true}
+	cmd := &cobra.Command{
+		Use: "history", Short: "List the changes of a key or a prefix, deletions included.", Long: historyHelp,
+		Args: cobra.MatchAll(flags.Load, h.check),
+		RunE: func(cmd *cobra.Command, _ []string) error { return execute(cmd, flags, h) },
+	}
 	h.source.archive.Progress = func(step string, _, total int64) {
 		if total == 0 { // a retry, or the choice of a timeline
-			_, _ = fmt.Fprintln(redact.Writer(stderr), step)
+			cmd.PrintErrln(step)
 		}
 	}
-	return execute(h, HistoryVerb, historyHelp, args, environ, stdout, stderr)
+	h.addFlags(cmd.Flags())
+	flags.Register(cmd)
+	return cmd
 }
 
 type history struct {
@@ -67,22 +54,21 @@ type history struct {
 	last int64 // the revision of the last change that was listed
 }
 
-func (h *history) parse(f *adminclient.Flags, args, environ []string) error {
-	flags := flag.NewFlagSet(HistoryVerb, flag.ContinueOnError)
-	flags.Func("prefix", "", func(text string) error {
+func (h *history) addFlags(flags *pflag.FlagSet) {
+	flags.Func("prefix", "list the changes of all keys with this `prefix`", func(text string) error {
 		prefix, err := parseKey(text)
 		h.span = prefixSpan(prefix)
 		return err
 	})
-	revisionFlag(flags, "from-revision", &h.from)
-	flags.BoolVar(&h.onlyDeleted, "only-deleted", false, "")
-	h.source.addFlags(flags)
-	timeFlag(flags, "since", &h.since)
-	timeFlag(flags, "until", &h.until)
-	keys, err := f.Parse(flags, args, environ)
+	revisionFlag(flags, &h.from, "from-revision", "start at revision `N`")
+	flags.BoolVar(&h.onlyDeleted, "only-deleted", false, "list only deletions")
+	h.source.addFlags(flags, "read the archive at this `URL`; this needs room for one database in $TMPDIR")
+	timeFlag(flags, &h.since, "since", "with --from, start at this `time`, such as 90m, 14:05 or 2030-01-01T12:00:00Z")
+	timeFlag(flags, &h.until, "until", "with --from, end at this `time`")
+}
+
+func (h *history) check(_ *cobra.Command, keys []string) (err error) {
 	switch {
-	case err != nil:
-		return err
 	case h.source.file != "":
 		return fmt.Errorf("--from needs an archive, but %s is neither a URL nor a directory", h.source.file)
 	case !h.offline() && (!h.since.IsZero() || !h.until.IsZero() || h.source.archive.History != ""):

@@ -3,9 +3,9 @@ package undo
 import (
 	"context"
 	"errors"
-	"flag"
 	"time"
 
+	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/runtime/backup/archive/replay"
@@ -21,10 +21,13 @@ type past struct {
 	reached  time.Time // the archive's time for the revision, once it is downloaded
 }
 
-func (p *past) addFlags(flags *flag.FlagSet) {
-	revisionFlag(flags, "to-revision", &p.revision)
-	timeFlag(flags, "to-time", &p.time)
-	p.source.addFlags(flags)
+func (p *past) addFlags(flags *pflag.FlagSet) {
+	revisionFlag(flags, &p.revision, "to-revision",
+		"go back to revision `N`; with --from, the default is the newest there")
+	timeFlag(flags, &p.time, "to-time",
+		"go back to this `time` of the archive, such as 90m, 14:05 or 2030-01-01T12:00:00Z")
+	p.source.addFlags(flags, "read revision N from this `source` instead of the cluster's history: a backup, a "+
+		"snapshot or an --archive-url. An archive needs room for one database in $TMPDIR")
 }
 
 // chosen reports whether there is a revision or a time.

@@ -4,27 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"sluice/internal/help"
 	"sluice/server/admin/adminclient"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/undo/kubernetes"
 )
 
-// The name of sluice revert, and its line in the usage text.
-const (
-	RevertVerb    = "revert"
-	RevertSummary = "Put keys, or a deleted Kubernetes namespace, back while the cluster runs."
-)
-
-var revertHelp = help.Page{
-	Text: `Usage: sluice revert KEYS --to-revision N [--apply] [flags]
+const revertHelp = `Usage: sluice revert KEYS --to-revision N [--apply] [flags]
        sluice revert KEYS --from FILE [--to-revision N] [--apply] [flags]
        sluice revert KEYS --from URL [--to-revision N | --to-time TIME] [--apply] [flags]
        sluice revert --namespace NAME [--from URL] [--apply] [flags]
@@ -45,35 +38,29 @@ A revert is not atomic. If it is interrupted, run it again. Expired leases do no
 that had one is left as it is.
 
 The exit status is 0 on success, 1 on failure, 2 for invalid arguments, and 3 if keys were left
-because they changed meanwhile or are too large, or if a Kubernetes object is lost.`,
-	Flags: []help.Flag{
-		{Name: "prefix", Value: "PREFIX", Help: `the keys to revert; it may be quoted as in the output, and '""' ` +
-			"is every key"},
-		{Name: "exact-key", Value: "KEY", Help: "one key to revert"},
-		{Name: "only-deleted", Help: "create the missing keys, and never update or delete one"},
-		{Name: "namespace", Value: "NAME", Help: "the Kubernetes namespace to bring back"},
-		{Name: "etcd-prefix", Value: "PATH", Help: "with --namespace, the API server's flag of this name (/registry)"},
-		{Name: "allow-unreadable", Help: "write Kubernetes objects even if their key or version seems to be gone"},
-		{Name: "to-revision", Value: "N", Help: "the revision to go back to; with --from, the default is the " +
-			"newest there"},
-		{Name: "to-time", Value: "TIME", Help: "go back to this time of the archive, such as 90m, 14:05 or " +
-			"2030-01-01T12:00:00Z"},
-		{Name: "apply", Help: "write the changes"},
-		{Name: "unchanged-since", Value: "R", Help: "leave keys that changed after revision R, such as that of a " +
-			"preview"},
-		{Name: "from", Value: "FILE", Help: "read revision N from a backup or snapshot, instead of the cluster's " +
-			"history"},
-		{Name: "from", Value: "URL", Help: "read it from the archive at this --archive-url; this needs room for " +
-			"one database in $TMPDIR"},
-	},
-}
+because they changed meanwhile or are too large, or if a Kubernetes object is lost.`
 
-// Revert runs sluice revert with the arguments after its name, and returns the exit code.
-func Revert(args, environ []string, stdout, stderr io.Writer) int {
-	return execute(&revert{}, RevertVerb, revertHelp, args, environ, stdout, stderr)
+// Revert returns sluice revert.
+func Revert() *cobra.Command {
+	r, flags := &revert{}, &adminclient.Flags{AllMembers: true}
+	cmd := &cobra.Command{
+		Use: "revert", Short: "Put keys, or a deleted Kubernetes namespace, back while the cluster runs.",
+		Long: revertHelp, Args: cobra.MatchAll(r.checkKeyFlag, flags.Load, cmdline.NoArgs, r.check),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			flags.Changes = r.apply
+			return execute(cmd, flags, r)
+		},
+	}
+	r.addFlags(cmd.Flags())
+	flags.Register(cmd)
+	return cmd
 }
 
 type revert struct {
+	// The flags from which check derives keys and namespace.
+	prefixes, exactKeys, namespaces []string
+	etcdPrefix                      string
+
 	keys        selection
 	namespace   *kubernetes.Namespace // if set, keys is the API server's prefix
 	onlyDeleted bool
@@ -85,52 +72,67 @@ type revert struct {
 	blockers        []kubernetes.Note // of a terminating namespace
 }
 
-func (r *revert) parse(f *adminclient.Flags, args, environ []string) error {
-	flags := flag.NewFlagSet(RevertVerb, flag.ContinueOnError)
-	var spans []span
-	var names []string
-	flags.Func("prefix", "", func(text string) error {
+func (r *revert) addFlags(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&r.prefixes, "prefix", nil,
+		"revert the keys with this `prefix`; it may be quoted as in the output, and '\"\"' is every key")
+	flags.StringArrayVar(&r.exactKeys, "exact-key", nil, "one `key` to revert") // --key is the private key of --cert
+	flags.BoolVar(&r.onlyDeleted, "only-deleted", false, "create the missing keys, and never update or delete one")
+	flags.StringArrayVar(&r.namespaces, "namespace", nil, "the `name` of the Kubernetes namespace to bring back")
+	flags.StringVar(&r.etcdPrefix, "etcd-prefix", kubernetes.DefaultPrefix,
+		"with --namespace, the `path` in the API server's flag of this name")
+	flags.BoolVar(&r.allowUnreadable, "allow-unreadable", false,
+		"write Kubernetes objects even if their key or version seems to be gone")
+	flags.BoolVar(&r.apply, "apply", false, "write the changes")
+	revisionFlag(flags, &r.base, "unchanged-since",
+		"leave keys that changed after revision `R`, such as that of a preview")
+	r.past.addFlags(flags)
+}
+
+// checkKeyFlag explains the mistake of selecting a key with --key.
+func (r *revert) checkKeyFlag(cmd *cobra.Command, _ []string) error {
+	selected := len(r.prefixes)+len(r.exactKeys)+len(r.namespaces) > 0
+	if !selected && cmd.Flag("key").Value.String() != "" && cmd.Flag("cert").Value.String() == "" {
+		return errors.New("--key is the private key of --cert; to revert one key, use --exact-key")
+	}
+	return nil
+}
+
+// spans returns the keys that --prefix and --exact-key select.
+func (r *revert) spans() (spans []span, _ error) {
+	for _, text := range r.prefixes {
 		if text == "" { // probably an unset shell variable
-			return errors.New(`it is empty; to revert every key, use --prefix '""'`)
+			return nil, errors.New(`--prefix is empty; to revert every key, use --prefix '""'`)
 		}
 		prefix, err := parseKey(text)
+		if err != nil {
+			return nil, fmt.Errorf("--prefix: %w", err)
+		}
 		spans = append(spans, prefixSpan(prefix))
-		return err
-	})
-	flags.Func("exact-key", "", func(text string) error { // --key is the private key of --cert
+	}
+	for _, text := range r.exactKeys {
 		key, err := parseSingleKey(text)
+		if err != nil {
+			return nil, fmt.Errorf("--exact-key: %w", err)
+		}
 		spans = append(spans, key)
-		return err
-	})
-	flags.Func("namespace", "", func(text string) error {
-		names = append(names, text)
-		return nil
-	})
-	etcdPrefix := flags.String("etcd-prefix", kubernetes.DefaultPrefix, "")
-	flags.BoolVar(&r.onlyDeleted, "only-deleted", false, "")
-	flags.BoolVar(&r.allowUnreadable, "allow-unreadable", false, "")
-	r.past.addFlags(flags)
-	revisionFlag(flags, "unchanged-since", &r.base)
-	flags.BoolVar(&r.apply, "apply", false, "")
-	rest, err := f.Parse(flags, args, environ)
-	f.Changes = r.apply
+	}
+	return spans, nil
+}
+
+func (r *revert) check(*cobra.Command, []string) error {
+	spans, err := r.spans()
 	switch {
-	case len(names)+len(spans) == 0 && flags.Lookup("key").Value.String() != "" &&
-		flags.Lookup("cert").Value.String() == "" && !errors.Is(err, flag.ErrHelp):
-		return errors.New("--key is the private key of --cert; to revert one key, use --exact-key")
 	case err != nil:
 		return err
-	case len(rest) > 0:
-		return fmt.Errorf("unexpected argument %q", rest[0])
-	case len(names) > 1 || len(names) > 0 && len(spans) > 0:
+	case len(r.namespaces) > 1 || len(r.namespaces) > 0 && len(spans) > 0:
 		return errors.New("--namespace can be given only once, and not with --prefix or --exact-key")
-	case len(names) == 1:
-		namespace, err := kubernetes.NewNamespace(*etcdPrefix, names[0])
+	case len(r.namespaces) == 1:
+		namespace, err := kubernetes.NewNamespace(r.etcdPrefix, r.namespaces[0])
 		r.namespace, r.keys = &namespace, selection{prefixSpan(namespace.Prefix())}
 		return cmp.Or(err, r.past.check())
 	case len(spans) == 0:
 		return errors.New("--namespace, --exact-key or --prefix is required")
-	case *etcdPrefix != kubernetes.DefaultPrefix:
+	case r.etcdPrefix != kubernetes.DefaultPrefix:
 		return errors.New("--etcd-prefix needs --namespace")
 	case !r.past.chosen() && r.past.live():
 		return cmp.Or(r.past.check(), errors.New("--to-revision or --from is required"))

@@ -3,7 +3,6 @@ package undo
 import (
 	"context"
 	"errors"
-	"flag"
 
 	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -19,8 +18,9 @@ type source struct {
 	archive replay.Source
 }
 
-func (s *source) addFlags(flags *flag.FlagSet) {
-	flags.Func("from", "", func(text string) error {
+// addFlags adds --from with the given usage text, and the flags for reading an archive.
+func (s *source) addFlags(flags *pflag.FlagSet, usage string) {
+	flags.Func("from", usage, func(text string) error {
 		if text == "" {
 			return errors.New("it is empty")
 		}
@@ -30,9 +30,7 @@ func (s *source) addFlags(flags *flag.FlagSet) {
 		}
 		return nil
 	})
-	var shared pflag.FlagSet
-	archive.AddFlags(&shared, &s.archive)
-	shared.VisitAll(func(f *pflag.Flag) { flags.Var(f.Value, f.Name, f.Usage) })
+	archive.AddFlags(flags, &s.archive)
 }
 
 func (s *source) archived() bool { return s.archive.URL != "" }

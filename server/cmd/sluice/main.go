@@ -4,13 +4,11 @@ package main
 import (
 	"sluice/bench/command"
 	"sluice/server/cli"
+	"sluice/server/daemon"
 )
 
 //go:generate go test -run TestCommandReferenceIsCurrent -rewrite
 
-var extra = []cli.Command{
-	cli.Tool("local", command.LocalSummary, command.Local),
-	cli.Tool("bench", command.BenchSummary, command.Bench),
-}
+var extra = []daemon.Command{command.Local, command.Bench}
 
 func main() { cli.Main(extra...) }

@@ -2,19 +2,22 @@ package main
 
 import (
 	"flag"
+	"io"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"sluice/internal/help"
 	"sluice/server/cli"
+	"sluice/server/cli/cmdline"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update docs/commands.md")
 
 func TestCommandReferenceIsCurrent(t *testing.T) {
 	const page, wordsMax = "../../../docs/commands.md", 1800
-	want := reference(cli.Describe(extra...))
+	want := reference(cli.Root(extra...))
 	if *rewrite {
 		if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
 			t.Fatal(err)
@@ -28,8 +31,17 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 	}
 }
 
+// output returns what a command line prints, which must succeed.
+func output(t *testing.T, args ...string) string {
+	t.Helper()
+	var out strings.Builder
+	if code, _ := cmdline.Run(t.Context(), cli.Root(extra...), args, nil, &out, io.Discard); code != 0 {
+		t.Errorf("sluice %q: exit status %d", args, code)
+	}
+	return out.String()
+}
+
 func TestCompletions(t *testing.T) {
-	program := cli.Describe(extra...)
 	for line, want := range map[string]string{
 		"st":                           "status",
 		"--listen-cl":                  "--listen-client-urls",
@@ -51,17 +63,15 @@ func TestCompletions(t *testing.T) {
 		"grpc-proxy start --namespace": "--namespace",
 		"completion ":                  "fish",
 	} {
-		var out strings.Builder
-		if err := program.Complete(&out, strings.Split(line, " ")); err != nil ||
-			!slices.Contains(strings.Fields(out.String()), want) {
-			t.Errorf("sluice %s: %v, want %s in:\n%s", line, err, want, &out)
+		out := output(t, strings.Split("__complete "+line, " ")...)
+		if !slices.Contains(strings.Fields(out), want) {
+			t.Errorf("sluice %s: want %s in:\n%s", line, want, out)
 		}
 	}
 }
 
 func TestManPageHasEveryFlag(t *testing.T) {
-	program := cli.Describe(extra...)
-	page := strings.ReplaceAll(program.Man("1.0"), `\-`, "-")
+	page := strings.ReplaceAll(output(t, "help", "--man"), `\-`, "-")
 	for _, want := range []string{"--listen-client-urls ", "--advise", "--cacert ", "--vary ", "--retry-delay "} {
 		if !strings.Contains(page, "\n.TP\n\\fB"+want) {
 			t.Errorf("%s has no entry", want)
@@ -70,10 +80,13 @@ func TestManPageHasEveryFlag(t *testing.T) {
 }
 
 func TestEveryCommandExposesItsHelp(t *testing.T) {
-	for _, c := range cli.Describe(extra...).Commands {
-		for _, one := range append(c.Commands, c) {
-			if !strings.Contains(one.Text, "Usage:") || len(one.Flags)+len(one.Commands)+len(one.Words) == 0 {
-				t.Errorf("%s: %+v", c.Name, one)
+	for _, c := range cli.Root(extra...).Commands() {
+		for _, one := range append(c.Commands(), c) {
+			page := output(t, slices.Concat([]string{"help"}, strings.Fields(one.CommandPath())[1:])...)
+			own, _ := help.Flags(one.Flags())
+			hasInput := len(own)+len(one.Commands())+len(one.ValidArgs) > 0 || one.Name() == "version"
+			if !strings.Contains(page, "Usage:") || !hasInput {
+				t.Errorf("%s:\n%s", one.CommandPath(), page)
 			}
 		}
 	}

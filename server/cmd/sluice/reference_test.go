@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"sluice/internal/help"
@@ -58,45 +59,50 @@ func markdown(text string) string {
 }
 
 // reference returns the manual's command reference. It describes shared flags once.
-func reference(c manual.Command) string {
+func reference(root *cobra.Command) string {
 	var b strings.Builder
 	backquoted := strings.NewReplacer(`"`, "`")
 	b.WriteString(backquoted.Replace(introduction) + markdown(manual.ConnectionHelp) + "\n")
-	flagTable(&b, c.ConnectionFlags())
+	flagTable(&b, manual.ConnectionFlags())
 	b.WriteString(backquoted.Replace(connectionNotes + archiveIntroduction))
 	var archiveFlags pflag.FlagSet
 	archive.AddFlags(&archiveFlags, new(replay.Source))
-	flagTable(&b, help.OfPFlags(&archiveFlags))
-	shared := func(f help.Flag) bool { return f.Name == "write-out" || archiveFlags.Lookup(f.Name) != nil }
-	for _, cmd := range c.Commands {
-		fmt.Fprintf(&b, "\n## %s %s\n\n%s\n%s", c.Name, cmd.Name, cmd.Summary, synopsis(cmd))
-		if cmd.Commands == nil {
-			flagTable(&b, slices.DeleteFunc(slices.Clone(cmd.Flags), shared))
-		} else {
+	archiveEntries, _ := help.Flags(&archiveFlags)
+	flagTable(&b, archiveEntries)
+	shared := func(f help.Entry) bool {
+		return strings.HasPrefix(f.Name, "-w, ") || slices.Contains(archiveEntries, f)
+	}
+	for _, cmd := range root.Commands() {
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n%s", cmd.CommandPath(), cmd.Short, synopsis(cmd))
+		if cmd.HasSubCommands() {
 			subcommands(&b, cmd)
+		} else {
+			own, _ := help.Flags(cmd.Flags())
+			flagTable(&b, slices.DeleteFunc(own, shared))
 		}
 	}
 	return b.String()
 }
 
 // subcommands lists c's subcommands.
-func subcommands(b *strings.Builder, c manual.Command) {
-	name := c.Commands[0].Name
-	if len(c.Commands) > 1 {
+func subcommands(b *strings.Builder, c *cobra.Command) {
+	entries := help.Commands(c)
+	name := entries[0].Name
+	if len(entries) > 1 {
 		name = "COMMAND"
 		b.WriteString("\n|Command|Purpose|\n|---|---|\n")
-		for _, sub := range c.Commands {
+		for _, sub := range entries {
 			fmt.Fprintf(b, "|`%s`|%s|\n", sub.Name, markdown(sub.Summary))
 		}
 	}
-	fmt.Fprintf(b, "\n`sluice %s %s --help` describes the flags.\n", c.Name, name)
+	fmt.Fprintf(b, "\n`sluice %s %s --help` describes the flags.\n", c.Name(), name)
 }
 
 // synopsis returns the usage lines as a code block, or nothing if they show only that there are flags.
-func synopsis(c manual.Command) (block string) {
-	first, _, _ := strings.Cut(c.Text, "\n\n")
+func synopsis(c *cobra.Command) (block string) {
+	first, _, _ := strings.Cut(c.Long, "\n\n")
 	usage, ok := strings.CutPrefix(first, "Usage: ")
-	if !ok || strings.HasSuffix(usage, c.Name+" [flags]") {
+	if !ok || strings.HasSuffix(usage, c.Name()+" [flags]") {
 		return ""
 	}
 	for line := range strings.SplitSeq(usage, "\n") {
@@ -105,11 +111,11 @@ func synopsis(c manual.Command) (block string) {
 	return block + "\n"
 }
 
-func flagTable(b *strings.Builder, flags []help.Flag) {
+func flagTable(b *strings.Builder, flags []help.Entry) {
 	if len(flags) > 0 {
 		b.WriteString("\n|Flag|Meaning|\n|---|---|\n")
 	}
 	for _, f := range flags {
-		fmt.Fprintf(b, "|`%s`|%s|\n", f, markdown(f.Help))
+		fmt.Fprintf(b, "|`%s`|%s|\n", f.Name, markdown(f.Summary))
 	}
 }

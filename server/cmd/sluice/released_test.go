@@ -63,8 +63,8 @@ func flagsWithValues(help string) (args []string) {
 func TestEveryFlagOfTheLatestReleaseStillParses(t *testing.T) {
 	released, current := need.LatestRelease(t), testkit.Sluice(t)
 	for _, command := range []string{
-		"", "tune", "status", "usage", "history", "revert", "doctor", "restore", "archive", "gateway start",
-		"grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local",
+		"", "tune", "status", "usage", "history", "revert", "doctor", "restore", "archive verify",
+		"gateway start", "grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local",
 	} {
 		words := strings.Fields(command)
 		_, help, _ := execute(t, released, append(words, "--help")...)

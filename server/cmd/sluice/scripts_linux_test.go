@@ -71,7 +71,7 @@ var tuneScripts = []script{
 		want: "0 +default.etcd/member/sluice-settings.json +m1:mailbox-watch=9"},
 	{in: idle, run: "sluice tune --forget mailbox-watch",
 		want: "0 -default.etcd/member/sluice-settings.json"},
-	{in: idle, run: "sluice tune -endpoint=$URL --advise", match: "Advice", want: "0 [Advice]"},
+	{in: idle, run: "sluice tune --endpoint=$URL --advise", match: "Advice", want: "0 [Advice]"},
 	{in: down, run: "sluice tune mailbox-watch=10", want: "1"},
 	{in: down, run: "ETCDCTL_ENDPOINTS=$OTHER sluice tune mailbox-watch=11", want: "1"},
 	{in: down, run: "ETCD_DATA_DIR=default.etcd sluice tune mailbox-watch=12", want: "1"},
@@ -246,13 +246,13 @@ var restartScripts = []script{
 }
 
 func TestScriptsCoverEveryCommandInEveryState(t *testing.T) {
-	commands := []string{"-", "help", "version"} // a member starts with a flag
-	for _, c := range cli.Describe(extra...).Commands {
-		if len(c.Commands) == 0 {
-			commands = append(commands, c.Name)
+	commands := []string{"-", "help"} // a member starts with a flag
+	for _, c := range cli.Root(extra...).Commands() {
+		if !c.HasSubCommands() {
+			commands = append(commands, c.Name())
 		}
-		for _, sub := range c.Commands {
-			commands = append(commands, c.Name+" "+sub.Name)
+		for _, sub := range c.Commands() {
+			commands = append(commands, c.Name()+" "+sub.Name())
 		}
 	}
 	for _, command := range commands {

@@ -20,6 +20,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/runtime/dbcheck"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/tune"
 	"sluice/stages/wire"
 	"sluice/tests/testkit"
@@ -141,7 +142,8 @@ func (w *world) facts() map[string]string {
 		}
 		var out strings.Builder
 		var settings []struct{ Name, Value string }
-		tune.Run(w.Context(), []string{"--data-dir", d.Dir, "--timeout=1m", "-o=json"}, nil, &out, io.Discard)
+		args := []string{"--data-dir", d.Dir, "--timeout=1m", "-o=json"}
+		cmdline.Run(w.Context(), tune.Command(), args, nil, &out, io.Discard)
 		testkit.Check(w, json.Unmarshal([]byte(out.String()), &settings))
 		for _, s := range settings {
 			facts[d.Name+":"+s.Name] = "=" + s.Value

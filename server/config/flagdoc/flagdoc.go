@@ -28,7 +28,8 @@ const Usage = `Usage:
     Print each setting with its origin, check the files that are named, and exit without starting.
 `
 
-const helpFooter = `Unsafe flags break the guarantees of the consensus protocol. Use them with care.
+// Footer follows the list of flags.
+const Footer = `Unsafe flags break the guarantees of the consensus protocol. Use them with care.
 
 Every flag has an environment variable: --data-dir is ETCD_DATA_DIR. Write sizes as 65536 or 256MiB,
 and durations as 50ms or 1m30s. 'sluice tune' changes tunable settings while the member runs.
@@ -56,24 +57,23 @@ func FlagsHelp() string {
 		}
 		b.WriteString("\n")
 	}
-	return b.String() + helpFooter
+	return b.String() + Footer
 }
 
-// Page returns the same help as data.
-func Page() help.Page {
-	page := help.Page{Text: Usage, Notes: helpFooter}
+// Entries lists the same flags for the man page.
+func Entries() (entries []help.Entry) {
 	for s := range settings.All() {
-		f := help.Flag{Name: s.Name, Value: "'" + DefaultText(s) + "'", Help: Describe(s)}
+		e := help.Entry{Name: "--" + s.Name + " '" + DefaultText(s) + "'", Summary: Describe(s)}
 		if s.Type == settings.GateList {
 			for _, g := range Gates {
-				f.Help += " " + g.synopsis() + " " + g.Describe()
+				e.Summary += " " + g.synopsis() + " " + g.Describe()
 			}
 		}
 		if !s.FileOnly {
-			page.Flags = append(page.Flags, f)
+			entries = append(entries, e)
 		}
 	}
-	return page
+	return entries
 }
 
 func (g Gate) synopsis() string {

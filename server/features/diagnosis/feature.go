@@ -23,12 +23,9 @@ import (
 
 // Feature plugs the diagnosis into the program.
 var Feature = daemon.Feature{
-	Commands: []daemon.Command{
-		{Name: status.Verb, Summary: status.Summary, Run: status.Run},
-		{Name: top.Verb, Summary: top.Summary, Run: top.Run},
-	},
-	Attach: attach,
-	Advise: rules.Advise,
+	Commands: []daemon.Command{status.Command, top.Command},
+	Attach:   attach,
+	Advise:   rules.Advise,
 }
 
 // diagnosis is the feature's state in one member.

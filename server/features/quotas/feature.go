@@ -31,7 +31,7 @@ import (
 
 // Feature plugs the prefix quotas and the usage report into the program.
 var Feature = daemon.Feature{
-	Commands: []daemon.Command{{Name: command.Verb, Summary: command.Summary, Run: command.Run}},
+	Commands: []daemon.Command{command.Usage},
 	Attach:   attach,
 }
 

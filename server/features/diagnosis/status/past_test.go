@@ -50,7 +50,7 @@ func TestHistoryPrintsGapsAndKeepsNamesText(t *testing.T) {
 
 func TestOnlyOneTimeCanBeAskedFor(t *testing.T) {
 	for _, args := range [][]string{{"--since", "1h", "--at", "1h"}, {"--watch", "--at", "1h"}} {
-		if code, out := run(t.Context(), args...); code != exitUsage || !strings.Contains(out, "only one of") {
+		if code, out := run(t.Context(), args...); code != 2 || !strings.Contains(out, "only one of") {
 			t.Errorf("%q: %d, %s", args, code, out)
 		}
 	}

@@ -4,35 +4,24 @@ package status
 import (
 	"context"
 	"errors"
-	"flag"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"sluice/internal/help"
+	"github.com/spf13/cobra"
+
 	"sluice/internal/text"
-	"sluice/server/access/redact"
 	"sluice/server/admin/adminclient"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/terminal"
 	"sluice/server/features/diagnosis/rules"
 	"sluice/server/report"
 )
 
-// Verb and Summary name and describe the command.
-const (
-	Verb    = "status"
-	Summary = "Show a running cluster's members, and what needs attention."
-)
+const exitAttention = 1
 
-const (
-	exitAttention = 1
-	exitUsage     = 2
-)
-
-var helpPage = help.Page{
-	Text: `Usage: sluice status [flags]
+const description = `Usage: sluice status [flags]
 
 Shows what needs attention in a cluster, and each member's state and database, as one member sees
 them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if nothing
@@ -44,14 +33,7 @@ if no member gives its history. It also reads a cluster of etcd members, as far 
   sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch
   sluice status --compare
   sluice status --since 2h
-  sluice status --at 14:05`,
-	Flags: []help.Flag{
-		{Name: "watch", Help: "refresh every two seconds until interrupted; -o json prints a line each time"},
-		{Name: "compare", Help: "also compare all members' data at one revision; this needs the root role"},
-		{Name: "since", Value: "TIME", Help: "list the incidents and events since then, such as 2h, 7d or 14:05"},
-		{Name: "at", Value: "TIME", Help: "show the status and the advice of that minute, in the local zone"},
-	},
-}
+  sluice status --at 14:05`
 
 type options struct {
 	adminclient.Flags
@@ -60,61 +42,54 @@ type options struct {
 	since, at time.Time // zero unless the history is asked for
 }
 
-// Run runs the command and returns its exit status. args are those after the verb.
-func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	stderr = redact.Writer(stderr) // errors quote endpoints
-	o, err := parse(args, environ)
-	if errors.Is(err, flag.ErrHelp) {
-		adminclient.WriteHelp(stdout, helpPage, err)
-		return 0
+// Command returns sluice status.
+func Command() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show a running cluster's members, and what needs attention.", Long: description,
+		Args: cobra.MatchAll(o.Load, cmdline.NoArgs, o.check),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			healthy, err := o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			if err == nil && !healthy {
+				return cmdline.Exit{Code: exitAttention}
+			}
+			return err
+		},
 	}
-	if err == nil && (!o.since.IsZero() || !o.at.IsZero()) {
-		healthy, err := o.showPast(ctx, stdout, stderr)
-		if err != nil {
-			_, _ = fmt.Fprintf(stderr, "sluice status: %v\n", err)
-			return adminclient.ExitStatus(err)
-		}
-		return map[bool]int{false: exitAttention}[healthy]
-	}
-	var from *source
-	if err == nil {
-		from, err = o.connect(stderr)
-	}
-	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "%v; see sluice status --help\n", err)
-		return exitUsage
-	}
-	defer from.close()
-	healthy, err := o.show(ctx, from, stdout)
-	if err != nil {
-		_, _ = fmt.Fprintln(stderr, err)
-	}
-	if err != nil || !healthy {
-		return exitAttention
-	}
-	return 0
-}
-
-func parse(args, environ []string) (o options, err error) {
-	fs := flag.NewFlagSet(Verb, flag.ContinueOnError)
-	fs.BoolVar(&o.watch, "watch", false, "")
-	fs.BoolVar(&o.compare, "compare", false, "")
-	for name, at := range map[string]*time.Time{"since": &o.since, "at": &o.at} {
-		fs.Func(name, "", func(value string) (err error) {
+	past := func(at *time.Time) func(string) error {
+		return func(value string) (err error) {
 			*at, err = parsePast(value, time.Now())
 			return err
-		})
+		}
 	}
-	rest, err := o.Parse(fs, args, environ)
+	fs := cmd.Flags()
+	fs.BoolVar(&o.watch, "watch", false, "refresh every two seconds until interrupted; -o json prints a line each time")
+	fs.BoolVar(&o.compare, "compare", false, "also compare all members' data at one revision; this needs the root role")
+	fs.Func("since", "list the incidents and events since this `time`, such as 2h, 7d or 14:05", past(&o.since))
+	fs.Func("at", "show the status and the advice of the minute at this `time`, in the local zone", past(&o.at))
+	o.Register(cmd)
+	return cmd
+}
+
+func (o *options) check(*cobra.Command, []string) error {
 	o.AllMembers = o.compare
 	modes := []bool{o.watch, o.compare, !o.since.IsZero(), !o.at.IsZero()}
-	if err == nil && len(slices.DeleteFunc(modes, func(given bool) bool { return !given })) > 1 {
-		err = errors.New("give only one of --watch, --compare, --since and --at")
+	if len(slices.DeleteFunc(modes, func(given bool) bool { return !given })) > 1 {
+		return errors.New("give only one of --watch, --compare, --since and --at")
 	}
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("unexpected argument %q", rest[0])
+	return nil
+}
+
+func (o *options) run(ctx context.Context, stdout, stderr io.Writer) (healthy bool, err error) {
+	if !o.since.IsZero() || !o.at.IsZero() {
+		return o.showPast(ctx, stdout, stderr)
 	}
-	return o, err
+	from, err := o.connect(stderr)
+	if err != nil {
+		return false, cmdline.UsageError{Err: err}
+	}
+	defer from.close()
+	return o.show(ctx, from, stdout)
 }
 
 func (o *options) connect(prompt io.Writer) (*source, error) {

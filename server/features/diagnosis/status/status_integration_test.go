@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"sluice/server/cli/cmdline"
 	"sluice/server/report"
 )
 
@@ -62,7 +63,7 @@ func TestWatchOutlastsAFailure(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	out := &lines{count: 2, cancel: cancel}
-	code := Run(ctx, []string{"--watch", "-o", "json", "--endpoint", url}, nil, out, out)
+	code, _ := cmdline.Run(ctx, Command(), []string{"--watch", "-o", "json", "--endpoint", url}, nil, out, out)
 	if code != 0 || len(out.written) != 2 || strings.Count(out.written[0], "\n") != 1 ||
 		!strings.Contains(out.written[0], "No member") || !strings.Contains(out.written[1], `"findings":[]`) {
 		t.Errorf("exit status %d: %q", code, out.written)

@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"sluice/server/admin"
+	"sluice/server/cli/cmdline"
 	"sluice/server/features/diagnosis/rules"
 	"sluice/server/report"
 )
@@ -53,7 +54,8 @@ func single(name string) *report.Cluster {
 
 func run(ctx context.Context, args ...string) (code int, output string) {
 	var out strings.Builder
-	return Run(ctx, args, nil, &out, &out), out.String()
+	code, _ = cmdline.Run(ctx, Command(), args, nil, &out, &out)
+	return code, out.String()
 }
 
 func TestNamesCannotControlTheTerminal(t *testing.T) {

@@ -4,42 +4,30 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
-	"sluice/internal/help"
+	"github.com/spf13/cobra"
+
 	"sluice/internal/loads"
 	"sluice/internal/text"
 	"sluice/server/access/redact"
 	"sluice/server/admin"
 	"sluice/server/admin/adminclient"
+	"sluice/server/cli/cmdline"
 	"sluice/server/cli/terminal"
 )
 
-// Verb and Summary name and describe the command.
-const (
-	Verb    = "top"
-	Summary = "Show which users, hosts and key prefixes load a running cluster."
-)
-
-var helpPage = help.Page{
-	Text: `Usage: sluice top [flags]
+const description = `Usage: sluice top [flags]
 
 Lists the heaviest users, hosts and key prefixes of all members, with their rates in the last 10 to
 15 seconds. It refreshes in a terminal, and prints once into a pipe or as JSON. A small terminal
 shows fewer rows and columns. A client without a user is listed by its certificate, as in CN=vault.
 
 TIME is the time that a row's calls spend in the members in each second. OTHER counts requests such
-as renewals. A row that begins with ~ is an estimate.`,
-	Flags: []help.Flag{
-		{Name: "by", Value: "WHAT", Help: "list only by user, host or prefix"},
-		{Name: "sort", Value: "COLUMN", Help: "sort by reads, writes, other, in, out, time, watchers or leases"},
-		{Name: "limit", Value: "N", Help: "list at most N rows in each table, up to 128 (5, or 20 with --by)"},
-	},
-}
+as renewals. A row that begins with ~ is an estimate.`
 
 type options struct {
 	adminclient.Flags
@@ -48,41 +36,43 @@ type options struct {
 	limit int
 }
 
-// Run runs the command and returns its exit status. args are those after the verb.
-func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	o, err := parse(args, environ)
-	return adminclient.Execute(Verb, helpPage, err, stdout, stderr, func(stderr io.Writer) error {
-		return o.show(ctx, stdout, stderr)
-	})
-}
-
-func parse(args, environ []string) (o options, err error) {
-	flags := flag.NewFlagSet(Verb, flag.ContinueOnError)
-	flags.StringVar(&o.by, "by", "", "")
-	flags.IntVar(&o.limit, "limit", 0, "")
-	flags.Func("sort", "", func(name string) error {
+// Command returns sluice top.
+func Command() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use: "top", Short: "Show which users, hosts and key prefixes load a running cluster.", Long: description,
+		Args: cobra.MatchAll(o.Load, cmdline.NoArgs, o.check),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return o.show(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+		},
+	}
+	const columnNames = "reads, writes, other, in, out, time, watchers or leases"
+	flags := cmd.Flags()
+	flags.StringVar(&o.by, "by", "", "list only this `table`: user, host or prefix")
+	flags.Func("sort", "sort by this `column`: "+columnNames, func(name string) error {
 		i := slices.IndexFunc(columns, func(c column) bool { return strings.EqualFold(c.name, name) })
 		if i < 0 {
-			return errors.New("want reads, writes, other, in, out, time, watchers or leases")
+			return errors.New("want " + columnNames)
 		}
 		o.sort = &columns[i]
 		return nil
 	})
-	rest, err := o.Parse(flags, args, environ)
+	flags.IntVar(&o.limit, "limit", 0, "list at most `N` rows in each table, up to 128 (5, or 20 with --by)")
+	o.Register(cmd)
+	return cmd
+}
+
+func (o *options) check(*cobra.Command, []string) error {
 	switch {
-	case err != nil:
-		return o, err
-	case len(rest) > 0:
-		return o, fmt.Errorf("unexpected argument %q", rest[0])
 	case !slices.Contains([]string{"", "user", "host", "prefix"}, o.by):
-		return o, fmt.Errorf("--by %q: want user, host or prefix", o.by)
+		return fmt.Errorf("--by %q: want user, host or prefix", o.by)
 	case o.limit < 0 || o.limit > loads.RowsMax:
-		return o, fmt.Errorf("--limit must be between 1 and %d, or 0 for the default", loads.RowsMax)
+		return fmt.Errorf("--limit must be between 1 and %d, or 0 for the default", loads.RowsMax)
 	case o.by != "":
 		o.limit = cmp.Or(o.limit, 20)
 	}
 	o.limit = cmp.Or(o.limit, 5)
-	return o, nil
+	return nil
 }
 
 // show prints the load once, or in a terminal until it is interrupted. Only the first request ends it by failing.

@@ -4,37 +4,24 @@ package command
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/url"
 	"strconv"
 	"strings"
 
-	"sluice/internal/help"
+	"github.com/spf13/cobra"
+
 	"sluice/server/admin"
 	"sluice/server/admin/adminclient"
 	"sluice/server/features/quotas/usage"
 )
 
-// Verb is the name of the command.
-const Verb = "usage"
-
-// Summary describes the command in one line.
-const Summary = "List keys, bytes and writes by prefix, for a running member or a backup."
-
-var helpPage = help.Page{
-	Text: `Usage: sluice usage [flags]        for a running member
+const description = `Usage: sluice usage [flags]        for a running member
        sluice usage FILE [flags]   for a snapshot of Sluice or etcd, which is only read
 
 Lists keys, live bytes and history bytes by prefix, largest first. A row includes the indented rows
-below it. A running member also shows recent writes and its prefix quotas.`,
-	Flags: []help.Flag{
-		{Name: "prefix", Value: "KEY", Help: "list only keys with this prefix; it may be quoted as in the output"},
-		{Name: "depth", Value: "N", Help: "list N levels; by default, large and busy prefixes are broken down"},
-		{Name: "limit", Value: "N", Help: "list at most N rows (40)"},
-	},
-}
+below it. A running member also shows recent writes and its prefix quotas.`
 
 type options struct {
 	adminclient.Flags
@@ -42,43 +29,47 @@ type options struct {
 	file  string
 }
 
-// Run runs the command and returns its exit code. args are the arguments after the verb.
-func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	o, err := parse(args, environ)
-	return adminclient.Execute(Verb, helpPage, err, stdout, stderr, func(stderr io.Writer) error {
-		report, err := o.report(ctx, stderr)
-		if err != nil {
+// Usage returns sluice usage.
+func Usage() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use: "usage", Short: "List keys, bytes and writes by prefix, for a running member or a backup.",
+		Long: description, Args: cobra.MatchAll(o.Load, o.check),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			report, err := o.report(cmd.Context(), cmd.ErrOrStderr())
+			if err != nil {
+				return err
+			}
+			return adminclient.Print(cmd.OutOrStdout(), o.Output, report, table)
+		},
+	}
+	flags := cmd.Flags()
+	flags.Func("prefix", "list only keys with this `prefix`; it may be quoted as in the output",
+		func(value string) (err error) {
+			o.query.Prefix = value
+			if strings.HasPrefix(value, `"`) {
+				o.query.Prefix, err = strconv.Unquote(value)
+			}
 			return err
-		}
-		return adminclient.Print(stdout, o.Output, report, table)
-	})
+		})
+	flags.IntVar(&o.query.Depth, "depth", 0, "list `N` levels; by default, large and busy prefixes are broken down")
+	flags.IntVar(&o.query.Limit, "limit", 0, "list at most `N` rows (40)")
+	o.Register(cmd)
+	return cmd
 }
 
-func parse(args, environ []string) (o options, err error) {
-	flags := flag.NewFlagSet(Verb, flag.ContinueOnError)
-	flags.Func("prefix", "", func(value string) (err error) {
-		o.query.Prefix = value
-		if strings.HasPrefix(value, `"`) {
-			o.query.Prefix, err = strconv.Unquote(value)
-		}
-		return err
-	})
-	flags.IntVar(&o.query.Depth, "depth", 0, "")
-	flags.IntVar(&o.query.Limit, "limit", 0, "")
-	files, err := o.Parse(flags, args, environ)
+func (o *options) check(_ *cobra.Command, files []string) error {
 	switch {
-	case err != nil:
-		return o, err
 	case len(files) > 1:
-		return o, fmt.Errorf("unexpected argument %q", files[1])
+		return fmt.Errorf("unexpected argument %q", files[1])
 	case len(files) == 1 && files[0] == "":
-		return o, errors.New("the file name is empty")
+		return errors.New("the file name is empty")
 	case len(files) == 1 && o.Endpoint != "":
-		return o, errors.New("give either a file or --endpoint")
+		return errors.New("give either a file or --endpoint")
 	case len(files) == 1:
 		o.file = files[0]
 	}
-	return o, o.query.Check()
+	return o.query.Check()
 }
 
 func (o *options) report(ctx context.Context, prompt io.Writer) (*usage.Report, error) {
