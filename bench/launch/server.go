@@ -15,7 +15,7 @@ import (
 // Server is a program to measure.
 type Server struct {
 	Name, Program string
-	Flags         []string
+	Flags, Env    []string
 }
 
 // Address returns the host and port of a member.
@@ -76,6 +76,9 @@ func Explain(d *process.Daemon, err error) error {
 	}
 	select {
 	case <-d.Exited():
+		if d.State() == nil { // the program could not be started
+			return err
+		}
 		return ExitError(d)
 	case <-time.After(100 * time.Millisecond): // connections break just before the process ends
 		return err

@@ -1,14 +1,49 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"sluice/bench/process"
 )
 
 const sampleInterval = 5 * time.Millisecond
+
+// Totals is what some processes have used together since they started. Their peaks need not have been at the same time.
+type Totals struct {
+	process.Memory
+	CPU                  time.Duration
+	Reads, Writes        int64 // system calls
+	WrittenBytes         int64 // to the disk
+	Switches, Timeslices int64
+}
+
+// ReadTotals fails if a process has exited.
+func ReadTotals(daemons ...*process.Daemon) (sum Totals, _ error) {
+	for _, d := range daemons {
+		cpu, cpuErr := process.CPUTime(d.PID())
+		memory, memoryErr := process.ReadMemory(d.PID())
+		io, ioErr := process.ReadIO(d.PID())
+		switches, switchesErr := process.Switches(d.PID())
+		timeslices, timeslicesErr := process.Timeslices(d.PID())
+		if err := cmp.Or(cpuErr, memoryErr, ioErr, switchesErr, timeslicesErr); err != nil {
+			return sum, fmt.Errorf("read the counters of %s: %w", d.Name, err)
+		}
+		sum.CPU += cpu
+		sum.Resident += memory.Resident
+		sum.Anonymous += memory.Anonymous
+		sum.Peak += memory.Peak
+		sum.Reads += int64(io.SyscR)
+		sum.Writes += int64(io.SyscW)
+		sum.WrittenBytes += int64(io.WriteBytes)
+		sum.Switches += switches
+		sum.Timeslices += timeslices
+	}
+	return sum, nil
+}
 
 // Usage is what a process used during one piece of work.
 type Usage struct {
