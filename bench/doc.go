@@ -11,19 +11,19 @@
 //
 // # Commands
 //
-// Each has --help, and its method is in the comment of its package, such as go doc ./bench/compare/stalls.
+// Each has --help, and its method is in the comment of a package, such as go doc ./bench/compare/rows.
 //
-//   - compare: compare/workloads.
-//   - compare distance, faults, fleet, idle, latency, lifecycle, shapes, stalls, store and tracing: compare/NAME.
-//   - compare store --life: compare/store/life.
 //   - compare controlplane, compare lists and compare replay: compare/controlplane.
-//   - diagnoses and mailboxes: the package of that name.
+//   - compare faults and compare fleet: compare/NAME.
+//   - compare store --life: compare/store/life.
+//   - compare, its other subcommands, and mailboxes: compare/rows.
+//   - diagnoses: the package of that name.
 //
 // # Other packages
 //
 //   - benchmarks: the table of commands.
 //   - command: sluice bench and sluice local, and the parsing of flags.
-//   - compare: what comparisons share: flags, servers, paired runs and the table of ratios.
+//   - compare: the runner of all rows, with the common flags, the paired runs and the table of ratios.
 //   - launch: starts clusters, and has their volumes and their trace collector.
 //   - process: one server process, and what it uses.
 //   - programs: finds or builds Sluice and etcd.

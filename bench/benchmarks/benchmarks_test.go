@@ -34,9 +34,18 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"lists --duration 1ms":        "--duration must be",
 		"tracing --only none":         "unknown load",
 		"lifecycle --members 2":       "--members must be",
+		"--only W99":                  "unknown workload",
+		"--pairs -1":                  "must not be negative",
+		"--quick extra":               "unexpected argument",
+		"faults --run no-such-row":    "no row matches",
+		"faults --run (":              "--run: ",
+		"faults --beside other":       "--beside takes",
+		"faults --count 0":            "--count and",
+		"faults --members 4":          "--members must be",
+		"faults --soak":               "not defined",
 		"idle --duration 0s":          "--duration must be",
 	} {
-		h := host.Host{Stdout: io.Discard, Stderr: io.Discard, Commands: commands}
+		h := host.Host{Stdout: io.Discard, Stderr: io.Discard, Commands: commands()}
 		err := command.Dispatch(t.Context(), h, strings.Fields("compare "+args))
 		if _, usage := errors.AsType[flags.UsageError](err); !usage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want a usage error with %q", args, err, want)
@@ -47,14 +56,14 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 func TestHelpListsEveryCommand(t *testing.T) {
 	helpOf := func(args string) string {
 		var out strings.Builder
-		h := host.Host{Bench: "bench", Stdout: &out, Stderr: io.Discard, Commands: commands}
+		h := host.Host{Bench: "bench", Stdout: &out, Stderr: io.Discard, Commands: commands()}
 		if err := command.Dispatch(t.Context(), h, strings.Fields(args+" --help")); !errors.Is(err, flag.ErrHelp) {
 			t.Errorf("%s --help: %v", args, err)
 		}
 		return out.String()
 	}
 	top, comparisons := helpOf(""), helpOf("compare")
-	for _, c := range commands {
+	for _, c := range commands() {
 		if !strings.Contains(top, c.Summary) || strings.Contains(c.Name, " ") && !strings.Contains(comparisons, c.Summary) {
 			t.Errorf("%s is not listed", c.Name)
 		}

@@ -1,16 +1,14 @@
-// Package compare has what the comparisons of Sluice with etcd share: the common flags, the servers, paired runs and
-// the table of ratios. Each comparison is a package below it. The sluice program links none of them.
 package compare
 
 import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
-	goruntime "runtime"
 	"slices"
 	"strings"
 	"time"
+
+	goruntime "runtime"
 
 	"sluice/bench/command/flags"
 	"sluice/bench/command/host"
@@ -18,55 +16,65 @@ import (
 	"sluice/bench/programs"
 	"sluice/bench/report/saved"
 	"sluice/bench/report/term"
-	"sluice/bench/stats"
 )
 
-// Comparison is one invocation of a command.
-type Comparison struct {
-	host.Host
-	// The common flags. Pairs may be given another default before Parse.
-	Pairs                  int
-	Alone                  bool
-	Control, Dir, JSON     string
-	SluiceFlags, EtcdFlags []string
+// The names of the usual servers.
+const (
+	Sluice  = "Sluice"
+	Etcd    = "etcd"
+	Control = "control"
+)
 
+// Suite is a command that runs some rows.
+type Suite struct {
+	Name, Summary, About string
+	// Script adds the command's own flags, calls Parse, and measures the rows.
+	Script func(*Comparison)
+}
+
+// Comparison is one invocation of a suite.
+type Comparison struct {
+	*Script
+	host.Host
+	Args     []string
+	Flags    *flags.Set
 	Out      *term.Writer
 	Progress *term.Progress
+
+	// The common flags. Pairs may be given another default before Parse.
+	Pairs              int
+	Alone              bool
+	Control, Dir, JSON string
+	Sluice, Etcd       launch.Server // without their programs, which Servers finds
+
+	Together bool // the runs of a pair take place at once
 	Results  Results
+
+	kept     map[string]*launch.Cluster // by server
+	keptFor  *Cluster
+	failures error
 }
 
-// Results is the saved form of a comparison.
-type Results struct {
-	Format int
-	Began  time.Time
-	Load   string
-	CPUs   int
-	Runs   []Run
+// Run runs the suite with a command line.
+func (s Suite) Run(ctx context.Context, h host.Host, args []string) error {
+	name := h.Bench + " " + s.Name
+	c := &Comparison{
+		Host: h, Args: args, Flags: flags.New(name, "Usage: "+name+" [flags]\n\n"+s.About),
+		Out: term.NewWriter(h.Stdout), Progress: term.NewProgress(h.Stderr),
+		Pairs: 1, Sluice: launch.Server{Name: Sluice}, Etcd: launch.Server{Name: Etcd},
+		Results: Results{Format: saved.Format, Began: time.Now().UTC(), CPUs: goruntime.NumCPU(), Go: goruntime.Version()},
+		kept:    map[string]*launch.Cluster{},
+	}
+	c.Flags.Commands = h.Listed(s.Name + " ")
+	err := Play(ctx, func(script *Script) {
+		c.Script = script
+		s.Script(c)
+	})
+	return errors.Join(c.failures, err, c.Out.Err())
 }
 
-// Run is one server's outcome in one pair.
-type Run struct {
-	Server  string
-	Flags   []string `json:",omitempty"`
-	Figures []Figure
-	Fleet   any `json:",omitempty"` // the whole result of the fleet workload
-}
-
-// Figure is a number by which runs are compared. It is 0 if it was not measured.
-type Figure struct {
-	Name  string
-	Value float64
-}
-
-// New returns a comparison and its empty set of flags. name follows "compare" on the command line.
-func New(h host.Host, name, about string) (*Comparison, *flags.Set) {
-	command := strings.TrimSpace(h.Bench + " compare " + name)
-	c := &Comparison{Host: h, Pairs: 1, Out: term.NewWriter(h.Stdout), Progress: term.NewProgress(h.Stderr)}
-	return c, flags.New(command, "Usage: "+command+" [flags]\n\n"+about)
-}
-
-// Parse adds the common flags to f, except the named ones, and reads the command line.
-func (c *Comparison) Parse(f *flags.Set, args []string, without ...string) error {
+// Parse adds the common flags, except the named ones, and reads the command line.
+func (c *Comparison) Parse(without ...string) {
 	var common flag.FlagSet
 	common.IntVar(&c.Pairs, "pairs", c.Pairs, "`number` of runs on each server, in alternating order")
 	common.BoolVar(&c.Alone, "alone", false, "leave out etcd")
@@ -77,91 +85,61 @@ func (c *Comparison) Parse(f *flags.Set, args []string, without ...string) error
 	etcdFlags := common.String("etcd-flags", "", "space-separated `flags` for etcd")
 	common.VisitAll(func(one *flag.Flag) {
 		if !slices.Contains(without, one.Name) {
-			f.Var(one.Value, one.Name, one.Usage)
+			c.Flags.Var(one.Value, one.Name, one.Usage)
 		}
 	})
-	sluiceFlags := f.Member()
-	if err := f.Read(args, c.Stdout); err != nil {
-		return err
-	}
-	if c.Pairs < 1 {
-		return flags.Invalid(errors.New("--pairs must be at least 1"))
-	}
-	c.SluiceFlags, c.EtcdFlags = sluiceFlags(), strings.Fields(*etcdFlags)
-	return saved.CheckWritable("", c.JSON)
+	sluiceFlags := c.Flags.Member()
+	c.Check(c.Flags.Read(c.Args, c.Stdout))
+	c.Validate(c.Pairs >= 1, "--pairs must be at least 1")
+	c.Sluice.Flags, c.Etcd.Flags = sluiceFlags(), strings.Fields(*etcdFlags)
+	c.Check(saved.CheckWritable("", c.JSON))
 }
 
-// Servers returns "Sluice", then "etcd" unless --alone is given, and then "control" if --control is.
-func (c *Comparison) Servers() ([]launch.Server, error) {
-	sluice, err := c.Program()
-	if err != nil {
-		return nil, err
+// Fail makes the command end with err, unless that is nil. Unlike Check, it lets the command continue, and also counts
+// after an interrupt.
+func (c *Comparison) Fail(err error) { c.failures = errors.Join(c.failures, err) }
+
+// Validate ends the command with a usage error unless ok.
+func (c *Comparison) Validate(ok bool, message string) {
+	if !ok {
+		c.Check(flags.Invalid(errors.New(message)))
 	}
-	servers := []launch.Server{{Name: "Sluice", Program: sluice, Flags: c.SluiceFlags}}
+}
+
+// Select returns the rows that the value of --only names, as flags.Select does.
+func (c *Comparison) Select(rows []Row, only, noun string) (selected []Row) {
+	var all []flags.Scenario[Row]
+	for _, row := range rows {
+		all = append(all, flags.Scenario[Row]{Name: row.Name, Load: row})
+	}
+	chosen, err := flags.Select(all, only, noun)
+	c.Check(flags.Invalid(err))
+	for _, s := range chosen {
+		selected = append(selected, s.Load)
+	}
+	return selected
+}
+
+// Servers returns Sluice, then etcd unless --alone is given, and then the control if --control is. It builds them if
+// necessary.
+func (c *Comparison) Servers() []launch.Server {
+	var err error
+	c.Sluice.Program, err = c.Program()
+	c.Check(err)
+	servers := []launch.Server{c.Sluice}
 	if !c.Alone {
 		tools, err := programs.Oracle()
-		if err != nil {
-			return nil, err
-		}
-		servers = append(servers, launch.Server{Name: "etcd", Program: tools.Etcd, Flags: c.EtcdFlags})
+		c.Check(err)
+		c.Etcd.Program = tools.Etcd
+		servers = append(servers, c.Etcd)
 	}
 	if c.Control != "" {
-		control := launch.Server{Name: "control", Program: c.Control, Flags: c.SluiceFlags}
-		if c.Control == "self" {
-			control.Program = sluice
+		control := c.Sluice
+		control.Name = Control
+		if c.Control != "self" {
+			control.Program = c.Control
 		}
 		servers = append(servers, control)
 	}
-	return servers, nil
-}
-
-// Config describes count members of a server under --dir. The server's flags override the given ones.
-func (c *Comparison) Config(s launch.Server, count int, flags ...string) launch.Config {
-	return launch.Config{Program: s.Program, Count: count, Parent: c.Dir, Flags: slices.Concat(flags, s.Flags)}
-}
-
-// Begin starts the results of the described load.
-func (c *Comparison) Begin(load string) {
-	c.Results = Results{Format: saved.Format, Began: time.Now().UTC(), Load: load, CPUs: goruntime.NumCPU()}
-}
-
-// Add appends a server's run to the results, and saves them.
-func (c *Comparison) Add(s launch.Server, r Run) error {
-	r.Server, r.Flags = s.Name, s.Flags
-	c.Results.Runs = append(c.Results.Runs, r)
-	return saved.Write(c.JSON, &c.Results)
-}
-
-// Each measures the servers in pairs, and prints the ratios. After a run that failed, the others still take place.
-// After an interrupt, the table has the runs so far.
-func (c *Comparison) Each(ctx context.Context, load string, measure func(launch.Server) (Run, error)) error {
-	servers, err := c.Servers()
-	if err != nil {
-		return err
-	}
-	c.Begin(load)
-	c.Out.Linef("%s", load)
-	runs := term.Count(c.Pairs, "run")
-rounds:
-	for pair, order := range stats.Rounds(c.Pairs, servers...) {
-		for _, server := range order {
-			c.Out.Linef("\n%s, run %d of %d", server.Name, pair+1, c.Pairs)
-			r, runErr := measure(server)
-			c.Progress.Clear()
-			switch {
-			case ctx.Err() != nil:
-				err, runs = errors.Join(err, ctx.Err()), "the runs so far"
-				break rounds
-			case runErr != nil:
-				err = errors.Join(err, fmt.Errorf("%s: %w", server.Name, runErr))
-			default:
-				err = errors.Join(err, c.Add(server, r))
-			}
-		}
-	}
-	if len(c.Results.Runs) > 0 {
-		c.Out.Linef("\n%s; medians of %s\n", load, runs)
-		c.Out.Table(Ratios(c.Results.Runs))
-	}
-	return errors.Join(err, c.Out.Err())
+	return servers
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"sluice/bench/load/loop"
@@ -40,20 +39,14 @@ func (p *plane) warmUp(ctx context.Context) error {
 }
 
 // churn starts rollouts and config maps at fixed intervals for the given time, and waits until all have finished.
-func (p *plane) churn(ctx context.Context, duration time.Duration) error {
-	var work sync.WaitGroup
-	every := func(interval time.Duration, task func(ctx context.Context, n int) error) {
+func (p *plane) churn(duration time.Duration) {
+	every := func(interval time.Duration, task func(ctx context.Context, n int) error) error {
 		plan := loop.Plan{Rate: 1 / interval.Seconds(), Calls: max(1, int(duration/interval))}
-		work.Go(func() {
-			if err := plan.Run(ctx, func(ctx context.Context, c loop.Call) error { return task(ctx, c.N) }, nil); err != nil {
-				p.fail(err)
-			}
-		})
+		return plan.Run(p.t, func(ctx context.Context, c loop.Call) error { return task(ctx, c.N) }, nil)
 	}
-	every(deploymentInterval, p.rollOut)
-	every(configMapInterval, p.editConfigMap)
-	work.Wait()
-	return context.Cause(ctx)
+	wait := p.spawn(func() error { return every(deploymentInterval, p.rollOut) })
+	p.t.Check(every(configMapInterval, p.editConfigMap))
+	wait()
 }
 
 // rollOut creates a deployment, and then replaces its pods with a new version.

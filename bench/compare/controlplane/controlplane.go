@@ -18,46 +18,42 @@
 package controlplane
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
-	"sluice/bench/command/flags"
-	"sluice/bench/command/host"
 	"sluice/bench/compare"
-	"sluice/bench/launch"
+	"sluice/bench/report/term"
 	"sluice/bench/stats"
 )
 
-const about = `Measures the CPU time and peak memory of three members under a real Kubernetes control plane, on ` +
+// About is the help text of compare controlplane.
+const About = `Measures the CPU time and peak memory of three members under a real Kubernetes control plane, on ` +
 	`Sluice and on etcd 3.7.4. It fails unless the apiserver workload predicts both ratios. With --alone, it runs only ` +
 	`the control plane. Needs Linux. See go doc ./bench/compare/controlplane.`
 
-// options are what the two commands share.
+// tolerance is how far the workload's ratios may be from the control plane's, as a fraction of the latter.
+const tolerance = 0.15
+
+// options are what the commands share.
 type options struct {
-	*compare.Comparison
 	duration   time.Duration
 	kubernetes string // the directory of its programs
 }
 
-// parse reads the command line without the named common flags, and finds the programs.
-func (o *options) parse(f *flags.Set, args []string, without ...string) ([]launch.Server, error) {
-	f.DurationVar(&o.duration, "duration", o.duration, "length of each run's load")
-	f.StringVar(&o.kubernetes, "kubernetes", kubernetesDir(),
+// parse reads the command line without the named common flags, and finds Kubernetes.
+func parse(c *compare.Comparison, duration time.Duration, without ...string) (o options) {
+	c.Flags.DurationVar(&o.duration, "duration", duration, "length of each run's load")
+	c.Flags.StringVar(&o.kubernetes, "kubernetes", kubernetesDir(),
 		"`directory` of kube-apiserver, kube-controller-manager and kube-scheduler")
-	if err := o.Parse(f, args, without...); err != nil {
-		return nil, err
-	}
-	if o.duration < time.Second {
-		return nil, flags.Invalid(errors.New("--duration must be at least 1s"))
-	}
-	if err := findKubernetes(o.kubernetes); err != nil {
-		return nil, err
-	}
-	return o.Servers()
+	c.Parse(without...)
+	c.Validate(o.duration >= time.Second, "--duration must be at least 1s")
+	c.Check(findKubernetes(o.kubernetes))
+	return o
 }
 
 // kubernetesDir returns the directory into which .ci/run installs Kubernetes.
@@ -67,44 +63,42 @@ func kubernetesDir() string {
 }
 
 // Run is the command compare controlplane.
-func Run(ctx context.Context, h host.Host, args []string) error {
-	c, f := compare.New(h, "controlplane", about)
-	o := options{Comparison: c, duration: 70 * time.Second}
-	profiles := f.String("profiles", "",
+func Run(c *compare.Comparison) {
+	profiles := c.Flags.String("profiles", "",
 		"write the CPU and heap profiles of Sluice's members under the control plane to this `directory`")
-	servers, err := o.parse(f, args, "control", "json")
-	if err != nil {
-		return err
+	o := parse(c, 70*time.Second, "control")
+	if *profiles != "" {
+		c.Sluice.Flags = append(c.Sluice.Flags, "--enable-pprof")
 	}
-	printRow := startTable(c.Out)
-	actual, err := o.measurePairs(ctx, servers, controlPlane(o.kubernetes, o.duration), *profiles, printRow)
-	if err != nil || c.Alone {
-		return errors.Join(err, c.Out.Err())
+	actual := c.Measure(compare.Row{Name: "control plane", Cluster: kubeadm(3), Script: func(t *compare.Trial) {
+		o.runControlPlane(t, func(work func()) { observe(t, work, *profiles) })
+	}})
+	actual.Print(c.Out)
+	if actual.Err != nil || c.Alone {
+		return
 	}
-	predicted, err := o.measurePairs(ctx, servers, apiServerWorkload(actual.pace()), "", printRow)
-	if err != nil {
-		return err
+	median := func(name string) float64 {
+		return stats.Median(slices.Concat(actual.Values(compare.Sluice, name), actual.Values(compare.Etcd, name)))
 	}
-	return report(c.Out, actual, predicted)
+	predicted := c.Measure(compare.Row{Name: "workload", Cluster: kubeadm(3), Script: func(t *compare.Trial) {
+		runWorkload(t, int(median(requests)), median(requestRate))
+	}})
+	predicted.Print(c.Out)
+	if predicted.Err == nil {
+		c.Check(checkPrediction(c.Out, actual, predicted))
+	}
 }
 
-// measurePairs runs a load on the servers in alternating order, and prints each run. Only Sluice is profiled.
-func (o *options) measurePairs(
-	ctx context.Context, servers []launch.Server, l driver, profiles string, printRow func(cells ...string),
-) (c comparison, _ error) {
-	for _, order := range stats.Rounds(o.Pairs, servers...) {
-		for _, s := range order {
-			results, dir := &c.sluice, profiles
-			if s.Name == "etcd" {
-				results, dir = &c.etcd, ""
-			}
-			r, err := measure(ctx, o.Config(s, 3), l, dir)
-			if err != nil {
-				return c, fmt.Errorf("%s on %s: %w", l.name, s.Name, err)
-			}
-			printRow(r.cells(l.name, s.Name)...)
-			*results = append(*results, r)
+// checkPrediction returns an error if the workload does not predict a ratio.
+func checkPrediction(out *term.Writer, actual, predicted compare.Result) (missed error) {
+	for _, name := range []string{cpuPerRequest, peakMemory} {
+		ratio := func(r compare.Result) float64 { return r.Ratio(name, compare.Sluice, compare.Etcd).Median }
+		deviation := ratio(predicted)/ratio(actual) - 1
+		out.Linef("%s: the workload's ratio differs by %+.0f %%.", name, 100*deviation)
+		if !(math.Abs(deviation) <= tolerance) {
+			missed = errors.Join(missed, fmt.Errorf("%s: the workload does not predict the ratio within %.0f %%",
+				name, 100*tolerance))
 		}
 	}
-	return c, nil
+	return missed
 }

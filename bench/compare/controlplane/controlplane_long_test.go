@@ -3,10 +3,14 @@
 package controlplane
 
 import (
+	"io"
+	"path/filepath"
 	"testing"
-	"time"
 
-	"sluice/bench/launch"
+	"sluice/bench/command/host"
+	"sluice/bench/compare"
+	"sluice/bench/programs"
+	"sluice/bench/report/saved"
 	"sluice/tests/testkit/need"
 )
 
@@ -15,13 +19,23 @@ func TestControlPlaneRollsOutDeployments(t *testing.T) {
 	if err := findKubernetes(kubernetesDir()); err != nil {
 		need.SkipMissing(t, err)
 	}
-	sluice := launch.Config{Program: need.Sluice(t), Count: 3}
-	r, err := measure(t.Context(), sluice, controlPlane(kubernetesDir(), 3*time.Second), "")
+	need.Sluice(t)
+	file := filepath.Join(t.TempDir(), "results.json")
+	h := host.Host{Stdout: io.Discard, Stderr: io.Discard, Program: programs.Sluice}
+	args := []string{"--alone", "--duration=3s", "--json", file}
+	if err := (compare.Suite{Script: Run}).Run(t.Context(), h, args); err != nil {
+		t.Fatal(err)
+	}
+	results, err := saved.Read[compare.Results](file)
 	if err != nil {
 		t.Fatal(err)
 	}
+	value := func(name string) float64 { return compare.Result{Runs: results.Runs}.Value(compare.Sluice, name) }
+	anonymous := value("anonymous memory at the end, MiB")
 	// The config maps alone make 119 revisions, and the pods' status and events 55.
-	if r.revisions < 174 || r.requests < 174 || r.cpu <= 0 || r.peak < r.anonymous || r.anonymous <= 0 {
-		t.Errorf("implausible result %+v", r)
+	plausible := value("revisions") >= 174 && value(requests) >= 174 && value(cpuPerRequest) > 0 &&
+		value(peakMemory) >= anonymous && anonymous > 0
+	if !plausible {
+		t.Errorf("implausible result %+v", results.Runs)
 	}
 }

@@ -1,11 +1,12 @@
 package controlplane
 
 import (
+	"io"
 	"os"
 	"strings"
 	"testing"
-	"time"
 
+	"sluice/bench/compare"
 	"sluice/bench/programs"
 	"sluice/bench/report/term"
 )
@@ -16,29 +17,20 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-func TestReportFailsIfTheWorkloadMispredictsARatio(t *testing.T) {
-	pair := func(cpu time.Duration, peakMiB int64) comparison {
-		return comparison{
-			sluice: []result{{requests: 1000, cpu: cpu, peak: peakMiB << 20}},
-			etcd:   []result{{requests: 2000, cpu: 2 * time.Second, peak: 100 << 20}},
-		}
+func TestTheWorkloadMustPredictBothRatios(t *testing.T) {
+	run := func(server string, cpu, peak float64) compare.Run {
+		figures := []compare.Figure{{Name: cpuPerRequest, Value: cpu}, {Name: peakMemory, Value: peak}}
+		return compare.Run{Server: server, Figures: figures}
 	}
-	actual := pair(600*time.Millisecond, 70)
-	for _, c := range []struct {
-		predicted comparison
-		missed    string
-	}{
-		{pair(680*time.Millisecond, 60), ""},
-		{pair(700*time.Millisecond, 70), "CPU"},
-		{pair(600*time.Millisecond, 59), "peak memory"},
+	pair := func(cpu, peak float64) compare.Result {
+		return compare.Result{Runs: []compare.Run{run(compare.Sluice, cpu, peak), run(compare.Etcd, 1000, 100)}}
+	}
+	for missed, predicted := range map[string]compare.Result{
+		"": pair(680, 60), "CPU": pair(700, 70), "peak memory": pair(600, 59),
 	} {
-		var out strings.Builder
-		err := report(term.NewWriter(&out), actual, c.predicted)
-		if (err == nil) != (c.missed == "") || err != nil && !strings.HasPrefix(err.Error(), c.missed) {
-			t.Errorf("got %v, want a miss of %q:\n%s", err, c.missed, &out)
-		}
-		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, "plane 600 1000 0.60") {
-			t.Errorf("no CPU ratio in:\n%s", &out)
+		err := checkPrediction(term.NewWriter(io.Discard), pair(600, 70), predicted)
+		if (err == nil) != (missed == "") || err != nil && !strings.HasPrefix(err.Error(), missed) {
+			t.Errorf("got %v, want a miss of %q", err, missed)
 		}
 	}
 }

@@ -7,9 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"sluice/bench/command/host"
 	"sluice/bench/compare"
-	"sluice/bench/launch"
 	"sluice/bench/load/loop"
 	"sluice/bench/report/term"
 	"sluice/bench/stats"
@@ -27,61 +25,26 @@ const (
 // is one, as for most of kubeadm's API servers.
 type layout struct{ members, endpoints int }
 
-const listsAbout = `Measures consistent lists through kube-apiserver, on Sluice and on etcd 3.7.4. The runs of ` +
+// ListsAbout is the help text of compare lists.
+const ListsAbout = `Measures consistent lists through kube-apiserver, on Sluice and on etcd 3.7.4. The runs of ` +
 	`--pairs are pooled. Needs Linux. See go doc ./bench/compare/controlplane.`
 
 // Lists is the command compare lists.
-func Lists(ctx context.Context, h host.Host, args []string) error {
-	c, f := compare.New(h, "lists", listsAbout)
-	o := options{Comparison: c, duration: listsDuration}
-	servers, err := o.parse(f, args, "json")
-	if err != nil {
-		return err
-	}
-	printRow := c.Out.Stream(term.Table{
-		Head: []string{"members", "endpoints", "server", "lists", "median, ms", "p99, ms"}, Keys: 3,
-	}, 7, 9, 16, 6, 10, 10)
+func Lists(c *compare.Comparison) {
+	o := parse(c, listsDuration)
 	for _, l := range []layout{{1, 1}, {3, 1}, {3, 3}} {
-		latencies := map[string]*stats.Histogram{}
-		for _, s := range servers {
-			latencies[s.Name] = new(stats.Histogram)
-		}
-		for _, order := range stats.Rounds(o.Pairs, servers...) {
-			for _, s := range order {
-				if err := o.measureLists(ctx, s, l, latencies[s.Name]); err != nil {
-					return fmt.Errorf("lists on %s: %w", s.Name, err)
-				}
-			}
-		}
-		row := func(name, lists string, of func(quantile float64) float64) {
-			printRow(fmt.Sprint(l.members), fmt.Sprint(l.endpoints), name, lists,
-				fmt.Sprintf("%.3f", of(0.5)), fmt.Sprintf("%.3f", of(0.99)))
-		}
-		millis := func(s launch.Server, q float64) float64 { return float64(latencies[s.Name].Quantile(q)) / 1e6 }
-		for _, s := range servers {
-			row(s.Name, fmt.Sprint(latencies[s.Name].Count()), func(q float64) float64 { return millis(s, q) })
-		}
-		for _, s := range servers[1:] {
-			row("Sluice / "+s.Name, "", func(q float64) float64 { return millis(servers[0], q) / millis(s, q) })
-		}
+		name := term.Count(l.members, "member") + ", " + term.Count(l.endpoints, "endpoint")
+		c.Compare(compare.Row{Name: name, Cluster: kubeadm(l.members), Script: func(t *compare.Trial) {
+			var latencies stats.Histogram
+			t.Check(o.startSecured(t, t.Targets[l.members-l.endpoints:]).listBesideWrites(t, o.duration, &latencies))
+			t.AddCount("lists", latencies.Count())
+			t.AddQuantile("median, ms", &latencies, 0.5)
+			t.AddQuantile("p99, ms", &latencies, 0.99)
+		}})
 	}
-	c.Out.Linef("No call failed.") // one would have ended the run
-	return c.Out.Err()
 }
 
-// measureLists lists config maps, which do not change, while a secret is updated.
-func (o *options) measureLists(ctx context.Context, s launch.Server, l layout, latencies *stats.Histogram) error {
-	return withStore(ctx, o.Config(s, l.members), func(st store) error {
-		endpoints := st.Members
-		if l.endpoints < l.members && endpoints[0] == st.FirstLeader {
-			endpoints = endpoints[1:]
-		}
-		return withPlane(ctx, o.kubernetes, st, endpoints[:l.endpoints], func(ctx context.Context, p *plane) error {
-			return p.listBesideWrites(ctx, o.duration, latencies)
-		})
-	})
-}
-
+// listBesideWrites lists config maps, which do not change, while a secret is updated.
 func (p *plane) listBesideWrites(ctx context.Context, duration time.Duration, latencies *stats.Histogram) error {
 	const namespaces, namespace = "/api/v1/namespaces", "/api/v1/namespaces/lists"
 	for _, path := range []string{namespaces, namespace + "/configmaps", namespace + "/secrets"} {

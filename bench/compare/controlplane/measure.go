@@ -3,120 +3,72 @@ package controlplane
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"sluice/bench/compare"
 	"sluice/bench/launch"
 	"sluice/bench/load/builtin"
 	"sluice/bench/process"
 	"sluice/internal/sleep"
 )
 
-const planeName, workloadName = "control plane", "workload"
+// The figures that the comparison uses again.
+const (
+	requests, requestRate     = "requests", "requests a second"
+	cpuPerRequest, peakMemory = "CPU per request, µs", "peak memory, MiB"
+)
 
-// store is the running members. Their directory also holds their certificates.
-type store struct{ *launch.Cluster }
-
-// driver is a kind of load. Its run function prepares the load, passes the part to be measured to timed, and cleans up.
-type driver struct {
-	name string
-	run  func(ctx context.Context, s store, timed func(work func() error) error) error
-}
-
-// result is what a run cost, summed over the members.
-type result struct {
-	elapsed, cpu time.Duration
-	requests     float64 // unary calls of the KV and Lease services
-	revisions    int64
-	peak         int64 // resident bytes, since the members started
-	anonymous    int64 // resident bytes at the end that are not mapped files
-}
-
-func (r result) rate() float64 { return r.requests / r.elapsed.Seconds() }
-
-// measure runs a load on new members. It writes their profiles to the given directory, unless that is empty.
-func measure(ctx context.Context, cfg launch.Config, l driver, profiles string) (r result, err error) {
-	if profiles != "" {
-		cfg.Flags = append(slices.Clone(cfg.Flags), "--enable-pprof")
-	}
-	err = withStore(ctx, cfg, func(st store) error {
-		return l.run(ctx, st, func(work func() error) (err error) {
-			r, err = st.observe(ctx, work, profiles)
-			return err
-		})
-	})
-	return r, err
-}
-
-// withStore calls use with new members that are configured as kubeadm would.
-func withStore(ctx context.Context, cfg launch.Config, use func(store) error) error {
-	c, err := launch.Start(ctx, cfg, func(c *launch.Cluster) error {
+// kubeadm describes members that are configured as kubeadm would. Their directory also holds their certificates.
+func kubeadm(members int) *compare.Cluster {
+	return &compare.Cluster{Members: members, Prepare: func(_ launch.Server, c *launch.Cluster) error {
 		err := process.RequireCertificates(c.Cluster, c.Dir)
 		for _, d := range c.Members {
 			err = errors.Join(err, d.UseKubeadmFlags())
 		}
 		return err
-	})
-	if err != nil {
-		return err
-	}
-	return errors.Join(use(store{c}), c.Stop())
+	}}
 }
 
-// observe returns what the members used during work.
-func (s store) observe(ctx context.Context, work func() error, profiles string) (result, error) {
-	before, err := s.totals(ctx)
-	if err != nil {
-		return before, err
-	}
-	background, stop := context.WithCancel(ctx)
-	var probes sync.WaitGroup
-	defer probes.Wait()
-	defer stop()
-	for _, d := range s.Members {
-		probes.Go(func() { probeReadiness(background, d) })
+// observe adds what the members use during work. It writes Sluice's profiles to a directory, unless that is empty.
+func observe(t *compare.Trial, work func(), profiles string) {
+	before := t.Totals()
+	callsBefore, revisionBefore := served(t)
+	for _, d := range t.Cluster.Members {
+		t.Go(func() { probeReadiness(t, d) })
 	}
 	began := time.Now()
-	if profiles != "" {
-		err = s.profile(ctx, work, profiles)
+	if profiles != "" && t.Server.Name == compare.Sluice {
+		profile(t, work, profiles)
 	} else {
-		err = work()
+		work()
 	}
-	if err != nil {
-		return before, err
-	}
-	elapsed := time.Since(began)
-	r, err := s.totals(ctx)
-	r.elapsed, r.cpu = elapsed, r.cpu-before.cpu
-	r.requests, r.revisions = r.requests-before.requests, r.revisions-before.revisions
-	return r, err
+	seconds, after := time.Since(began).Seconds(), t.Totals()
+	calls, revision := served(t)
+	calls, cpu := calls-callsBefore, (after.CPU - before.CPU).Seconds()
+	t.Add("seconds", seconds)
+	t.Add(requests, calls)
+	t.Add(requestRate, calls/seconds)
+	t.Add("revisions", revision-revisionBefore)
+	t.Add("CPU, s", cpu)
+	t.Add(cpuPerRequest, 1e6*cpu/calls)
+	t.Add(peakMemory, float64(after.Peak)/(1<<20))
+	t.Add("anonymous memory at the end, MiB", float64(after.Anonymous)/(1<<20))
 }
 
-// totals returns the members' usage since they started.
-func (s store) totals(ctx context.Context) (r result, err error) {
-	for _, d := range s.Members {
-		cpu, cpuErr := process.CPUTime(d.PID())
-		memory, memoryErr := process.ReadMemory(d.PID())
-		metrics, err := d.Scrape(ctx)
-		if err = errors.Join(cpuErr, memoryErr, err); err != nil {
-			return r, launch.Explain(d, err)
-		}
-		r.cpu, r.peak, r.anonymous = r.cpu+cpu, r.peak+memory.Peak, r.anonymous+memory.Anonymous
-		r.revisions = max(r.revisions, int64(metrics["etcd_debugging_mvcc_current_revision"]))
-		for name, value := range metrics {
-			if strings.HasPrefix(name, "grpc_server_started_total{") && strings.Contains(name, `"unary"`) &&
-				(strings.Contains(name, `"etcdserverpb.KV"`) || strings.Contains(name, `"etcdserverpb.Lease"`)) {
-				r.requests += value
-			}
+// served returns the unary calls of the KV and Lease services since the members started, and their mean revision.
+func served(t *compare.Trial) (calls, revision float64) {
+	metrics := t.Scrape()
+	for name, value := range metrics {
+		if strings.HasPrefix(name, "grpc_server_started_total{") && strings.Contains(name, `"unary"`) &&
+			(strings.Contains(name, `"etcdserverpb.KV"`) || strings.Contains(name, `"etcdserverpb.Lease"`)) {
+			calls += value
 		}
 	}
-	return r, nil
+	return calls, metrics["etcd_debugging_mvcc_current_revision"] / float64(len(t.Cluster.Members))
 }
 
 // probeReadiness sends the readiness probe of kubeadm's manifest until ctx ends. A failed probe stops nothing.
@@ -129,23 +81,20 @@ func probeReadiness(ctx context.Context, d *process.Daemon) {
 }
 
 // profile writes each member's CPU profile of work to dir, and its heap profile at the end.
-func (s store) profile(ctx context.Context, work func() error, dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
+func profile(t *compare.Trial, work func(), dir string) {
+	t.Check(os.MkdirAll(dir, 0o755))
 	var ends []func() error
 	var daemons []*process.Daemon
-	profilers := make([]process.Profiler, len(s.Members))
-	for i, d := range s.Members {
+	profilers := make([]process.Profiler, len(t.Cluster.Members))
+	for i, d := range t.Cluster.Members {
 		d = &process.Daemon{Name: d.Name, Client: d.Client, TLS: d.TLS} // the metrics port serves no profiles
-		daemons, ends = append(daemons, d), append(ends, profilers[i].Begin(ctx, d))
+		daemons, ends = append(daemons, d), append(ends, profilers[i].Begin(t, d))
 	}
-	err := work()
+	work()
 	for i, d := range daemons {
-		err = errors.Join(err, saveHeapProfile(ctx, d, filepath.Join(dir, d.Name+".heap")), ends[i](),
-			profilers[i].WriteFile(filepath.Join(dir, d.Name+".cpu")))
+		t.Check(errors.Join(saveHeapProfile(t, d, filepath.Join(dir, d.Name+".heap")), ends[i](),
+			profilers[i].WriteFile(filepath.Join(dir, d.Name+".cpu"))))
 	}
-	return err
 }
 
 func saveHeapProfile(ctx context.Context, d *process.Daemon, file string) error {
@@ -157,29 +106,22 @@ func saveHeapProfile(ctx context.Context, d *process.Daemon, file string) error 
 	return errors.Join(err, page.Close(), os.WriteFile(file, profile, 0o644))
 }
 
-// apiServerWorkload is the apiserver workload of sluice bench at a fixed rate.
-func apiServerWorkload(requests int, rate float64) driver {
-	return driver{workloadName, func(ctx context.Context, s store, timed func(func() error) error) error {
-		workloads, err := builtin.ParseWorkloads("apiserver")
-		if err != nil {
-			return err
-		}
-		session := &builtin.Session{
-			Prefix: "/registry/", Timeout: time.Minute, Dial: s.Connect, CompactEvery: builtin.CompactionInterval,
-		}
-		defer session.Close()
-		if session.Cluster, err = s.Connect(); err != nil {
-			return err
-		}
-		session.Conns = append(session.Conns, session.Cluster)
-		job, err := session.Prepare(ctx, workloads[0], builtin.Spec{Clients: 64, Ops: requests, Rate: rate})
-		if err != nil {
-			return fmt.Errorf("prepare: %w", err)
-		}
-		defer job.Close()
-		return timed(func() error {
-			_, err := job.Run(1)
-			return err
-		})
-	}}
+// runWorkload measures the apiserver workload of sluice bench at a fixed rate.
+func runWorkload(t *compare.Trial, calls int, rate float64) {
+	workloads, err := builtin.ParseWorkloads("apiserver")
+	t.Check(err)
+	session := &builtin.Session{
+		Prefix: "/registry/", Timeout: time.Minute, Dial: t.Cluster.Connect, CompactEvery: builtin.CompactionInterval,
+	}
+	defer session.Close()
+	session.Cluster, err = t.Cluster.Connect()
+	t.Check(err)
+	session.Conns = append(session.Conns, session.Cluster)
+	job, err := session.Prepare(t, workloads[0], builtin.Spec{Clients: 64, Ops: calls, Rate: rate})
+	t.Check(err)
+	defer job.Close()
+	observe(t, func() {
+		_, err := job.Run(1)
+		t.Check(err)
+	}, "")
 }

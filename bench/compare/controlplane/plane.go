@@ -10,9 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 
+	"sluice/bench/compare"
 	"sluice/bench/load/builtin"
 	"sluice/bench/process"
 )
@@ -35,80 +35,57 @@ func findKubernetes(dir string) error {
 
 // plane is a running control plane with simulated nodes.
 type plane struct {
-	api   *process.APIServer
-	fail  context.CancelCauseFunc // ends the run
-	tasks sync.WaitGroup
+	api *process.APIServer
+	t   *compare.Trial
 }
 
-// controlPlane starts Kubernetes from the programs in dir, and keeps it busy for the given time.
-func controlPlane(dir string, duration time.Duration) driver {
-	return driver{planeName, func(ctx context.Context, s store, timed func(func() error) error) error {
-		return withPlane(ctx, dir, s, s.Members, func(ctx context.Context, p *plane) error {
-			p.spawn(func() error { return p.supervise(ctx, filepath.Join(dir, "kube-controller-manager")) })
-			p.spawn(func() error { return p.supervise(ctx, filepath.Join(dir, "kube-scheduler")) })
-			if err := p.startNodes(ctx); err != nil {
-				return err
-			}
-			if err := p.warmUp(ctx); err != nil {
-				return err
-			}
-			return timed(func() error { return p.churn(ctx, duration) })
-		})
-	}}
+// runControlPlane starts Kubernetes, and passes the work that keeps it busy to timed.
+func (o options) runControlPlane(t *compare.Trial, timed func(work func())) {
+	p := o.startSecured(t, t.Cluster.Members)
+	p.spawn(func() error { return p.supervise(t, filepath.Join(o.kubernetes, "kube-controller-manager")) })
+	p.spawn(func() error { return p.supervise(t, filepath.Join(o.kubernetes, "kube-scheduler")) })
+	t.Check(p.startNodes(t))
+	t.Check(p.warmUp(t))
+	timed(func() { p.churn(o.duration) })
 }
 
-// withPlane calls use with a running API server that uses the given members.
-func withPlane(
-	ctx context.Context, dir string, s store, endpoints []*process.Daemon, use func(context.Context, *plane) error,
-) error {
-	api, err := process.NewAPIServer(filepath.Join(dir, "kube-apiserver"), s.Dir, endpoints[0],
-		"--etcd-cafile="+filepath.Join(s.Dir, "ca.pem"), "--etcd-certfile="+filepath.Join(s.Dir, "member.pem"),
-		"--etcd-keyfile="+filepath.Join(s.Dir, "member.key"),
-		"--event-ttl="+builtin.EventTTL.String(), "--etcd-compaction-interval="+builtin.CompactionInterval.String())
-	if err != nil {
-		return err
+// startSecured starts an API server that uses the given members of a kubeadm cluster.
+func (o options) startSecured(t *compare.Trial, endpoints []*process.Daemon) *plane {
+	dir := t.Cluster.Dir
+	flags := []string{
+		"--etcd-cafile=" + filepath.Join(dir, "ca.pem"), "--etcd-certfile=" + filepath.Join(dir, "member.pem"),
+		"--etcd-keyfile=" + filepath.Join(dir, "member.key"),
+		"--event-ttl=" + builtin.EventTTL.String(), "--etcd-compaction-interval=" + builtin.CompactionInterval.String(),
 	}
 	for _, d := range endpoints[1:] {
-		api.Extra = append(api.Extra, "--etcd-servers="+d.Client) // adds to the first
+		flags = append(flags, "--etcd-servers="+d.Client) // adds to the first
 	}
-	defer api.Kill()
-	if err := api.Start(ctx); err != nil {
-		return err
-	}
-	p := &plane{api: api}
-	ctx, p.fail = context.WithCancelCause(ctx)
-	defer p.tasks.Wait()
-	defer p.fail(nil)
-	return use(ctx, p)
+	return startPlane(t, o.kubernetes, endpoints[0], flags...)
+}
+
+// startPlane starts an API server from the programs in dir. It runs until the trial ends.
+func startPlane(t *compare.Trial, dir string, member *process.Daemon, flags ...string) *plane {
+	api, err := process.NewAPIServer(filepath.Join(dir, "kube-apiserver"), t.Cluster.Dir, member, flags...)
+	t.Check(err)
+	t.Cleanup(func() error {
+		api.Kill()
+		return nil
+	})
+	t.Check(api.Start(t))
+	return &plane{api, t}
 }
 
 // Sender sends a request to an API server, and discards the response.
 type Sender func(ctx context.Context, method, path, body string) error
 
-// WithAPIServer calls use while a kube-apiserver runs on one member without TLS. Its keys are below dir.
-func WithAPIServer(ctx context.Context, dir string, member *process.Daemon, use func(Sender) error) error {
-	if err := findKubernetes(kubernetesDir()); err != nil {
-		return err
-	}
-	api, err := process.NewAPIServer(filepath.Join(kubernetesDir(), "kube-apiserver"), dir, member)
-	if err != nil {
-		return err
-	}
-	defer api.Kill()
-	if err := api.Start(ctx); err != nil {
-		return err
-	}
-	return use((&plane{api: api}).send)
+// StartAPIServer runs a kube-apiserver on one member without TLS, until the trial ends.
+func StartAPIServer(t *compare.Trial, d *process.Daemon) Sender {
+	t.Check(findKubernetes(kubernetesDir()))
+	return startPlane(t, kubernetesDir(), d).send
 }
 
 // spawn runs a task in the background. Its error ends the run.
-func (p *plane) spawn(task func() error) {
-	p.tasks.Go(func() {
-		if err := task(); err != nil {
-			p.fail(err)
-		}
-	})
-}
+func (p *plane) spawn(task func() error) (wait func()) { return p.t.Go(func() { p.t.Check(task()) }) }
 
 // supervise runs a component until ctx ends. The long lease keeps it from giving up on an overloaded machine.
 func (p *plane) supervise(ctx context.Context, program string) error {

@@ -12,7 +12,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/load/loop"
-	"sluice/internal/sleep"
 )
 
 const (
@@ -39,7 +38,7 @@ type client struct {
 	path    path
 	members []*member
 	share   float64
-	terms   *terms
+	cluster *cluster
 	lease   clientv3.LeaseID
 	abandon context.CancelFunc // fails the calls in flight
 
@@ -52,7 +51,7 @@ type client struct {
 }
 
 // newClients connects the clients of a load. The one with all endpoints sends two fifths of it.
-func newClients(c *cluster, l load, faulty *member) (clients []*client, err error) {
+func newClients(c *cluster, l load, faulty *member) (clients []*client) {
 	if l.saturating {
 		clients = []*client{{name: "leader", path: viaFaulty, members: c.members[:1], share: 1}}
 	} else {
@@ -66,18 +65,14 @@ func newClients(c *cluster, l load, faulty *member) (clients []*client, err erro
 		}
 	}
 	for _, each := range clients {
-		each.terms = &c.terms
-		each.Client, err = c.connect(each.members)
-		if err != nil {
-			return nil, err
-		}
+		each.cluster, each.Client = c, c.connect(each.members)
 	}
-	return clients, nil
+	return clients
 }
 
-// subscribe starts a watch of all puts and the renewals of a lease, which last until ctx ends. It precedes the puts.
-func (c *client) subscribe(ctx context.Context, background *sync.WaitGroup) error {
-	err := retry(ctx, "grant a lease", func(ctx context.Context) error {
+// subscribe starts a watch of all puts and the renewals of a lease, until the run ends. It precedes the puts.
+func (c *client) subscribe() {
+	c.cluster.Retry("grant a lease", func(ctx context.Context) error {
 		granted, err := c.Grant(ctx, leaseTTLSeconds)
 		if err == nil {
 			c.lease = granted.ID
@@ -85,26 +80,20 @@ func (c *client) subscribe(ctx context.Context, background *sync.WaitGroup) erro
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	renewals, err := c.KeepAlive(ctx, c.lease)
-	if err != nil {
-		return err
-	}
-	background.Go(func() {
+	renewals, err := c.KeepAlive(c.cluster, c.lease)
+	c.cluster.Check(err)
+	c.cluster.Go(func() {
 		for range renewals { // the lease is checked after the run
 		}
 	})
-	background.Go(func() { c.watch(ctx) })
-	return nil
+	c.cluster.Go(c.watch)
 }
 
-// watch follows the puts until ctx ends. As an application does, it resumes a watch that has ended with an error, such
-// as a learner's refusal.
-func (c *client) watch(ctx context.Context) {
+// watch follows the puts until the run ends. As an application does, it resumes a watch that has ended with an error,
+// such as a learner's refusal.
+func (c *client) watch() {
 	for {
-		for response := range c.Watch(ctx, putPrefix, clientv3.WithPrefix(), clientv3.WithRev(c.watched.Load()+1)) {
+		for response := range c.Watch(c.cluster, putPrefix, clientv3.WithPrefix(), clientv3.WithRev(c.watched.Load()+1)) {
 			for _, event := range response.Events {
 				// Only the puts create revisions, so the events' revisions are consecutive.
 				if c.watched.Swap(event.Kv.ModRevision) != event.Kv.ModRevision-1 {
@@ -112,9 +101,7 @@ func (c *client) watch(ctx context.Context) {
 				}
 			}
 		}
-		if !sleep.For(ctx, 100*time.Millisecond) {
-			return
-		}
+		c.cluster.Sleep(100 * time.Millisecond)
 	}
 }
 
@@ -132,7 +119,7 @@ func (c *client) send(ctx, sending context.Context, l load, first time.Time, inF
 			defer cancel()
 			response, err := c.Do(ctx, op(call.N))
 			if put := response.Put(); put != nil {
-				c.terms.observe(put.Header.RaftTerm, time.Now())
+				c.cluster.terms.observe(put.Header.RaftTerm, time.Now())
 			}
 			return err
 		}, func(o loop.Outcome) { c.record(o, op(o.N)) })

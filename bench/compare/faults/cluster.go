@@ -2,7 +2,6 @@ package faults
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,10 +15,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"sluice/bench/compare"
 	"sluice/bench/compare/faults/network"
 	"sluice/bench/launch/machine"
 	"sluice/bench/process"
-	"sluice/internal/sleep"
 )
 
 // role is an index of cluster.members.
@@ -34,37 +33,37 @@ const clientPort, peerPort = 2379, 2380
 
 // cluster is a set of members on a network of their own.
 type cluster struct {
-	network  *network.Network
-	members  []*member // once started, the first leader comes first
-	cleanups []func() error
-	terms    terms
+	*compare.Script
+	network *network.Network
+	members []*member // once started, the first leader comes first
+	terms   terms
 }
 
-// start founds the cluster and waits until every member serves. The caller must call close even after an error.
-func (c *cluster) start(ctx context.Context, s setup) (err error) {
+// start founds the cluster and waits until every member serves. It runs until the script ends.
+func (c *cluster) start(s setup) {
+	var err error
 	c.network, err = network.New(s.members)
-	if err != nil {
-		return err
-	}
-	c.cleanups = append(c.cleanups, func() error {
+	c.Check(err)
+	c.Cleanup(func() error {
 		c.network.Close()
 		return nil
 	})
 	for i := range s.members {
-		err = c.launch(s, network.Host(i+1))
-		if err != nil {
-			return err
-		}
+		c.launch(s, network.Host(i+1))
 	}
 	for _, m := range c.members {
-		err = m.awaitServing(ctx)
-		if err != nil {
-			return err
-		}
+		c.awaitServing(m)
 	}
-	return retry(ctx, "find the leader", func(ctx context.Context) error {
+	c.Retry("find the leader", func(ctx context.Context) error {
 		i, err := c.findLeader(ctx)
 		c.members[leader], c.members[i] = c.members[i], c.members[leader]
+		return err
+	})
+}
+
+func (c *cluster) awaitServing(m *member) {
+	c.Retry("read through "+m.Name, func(ctx context.Context) error {
+		_, err := m.admin.Get(ctx, readKey)
 		return err
 	})
 }
@@ -92,50 +91,35 @@ func describe(s setup, host network.Host) *process.Daemon {
 	return d
 }
 
-func (c *cluster) launch(s setup, host network.Host) error {
+func (c *cluster) launch(s setup, host network.Host) {
 	m := &member{Daemon: describe(s, host), host: host, bytesMax: runawayBytes, down: true}
 	volume := filepath.Dir(m.Dir)
-	err := os.MkdirAll(volume, 0o700)
-	if err != nil {
-		return err
-	}
+	c.Check(os.MkdirAll(volume, 0o700))
 	unmount, err := s.host.Mount(volume)
-	if err != nil {
-		return err
-	}
-	c.cleanups = append(c.cleanups, unmount)
+	c.Check(err)
+	c.Cleanup(unmount)
 	m.Output, err = os.Create(filepath.Join(s.logs, m.Name+".log"))
-	if err != nil {
-		return err
-	}
-	c.cleanups = append(c.cleanups, m.Output.Close)
-	if s.row.millicores > 0 {
-		m.cgroup, err = machine.NewCPUCgroup(s.row.millicores)
-		if err != nil {
-			return err
-		}
-		c.cleanups = append(c.cleanups, m.cgroup.Remove)
-		m.Under = m.cgroup.Enter()
-	}
-	m.Under = append(m.Under, c.network.Enter(host)...)
+	c.Check(err)
+	c.Cleanup(m.Output.Close)
+	m.cgroup, err = machine.NewCPUCgroup(s.row.millicores)
+	c.Check(err)
+	c.Cleanup(m.cgroup.Remove)
+	m.Under = append(m.cgroup.Enter(), c.network.Enter(host)...)
 	m.HoldSyncs(m.holdSync)
 	prompt := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1, MaxDelay: 50 * time.Millisecond}
-	m.admin, err = c.connect([]*member{m},
+	m.admin = c.connect([]*member{m},
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: prompt, MinConnectTimeout: callTimeout}))
-	if err != nil {
-		return err
-	}
 	c.members = append(c.members, m)
-	c.cleanups = append(c.cleanups, func() error {
+	c.Cleanup(func() error {
 		m.kill()
 		m.stalled.Store(false)
 		return nil
 	})
-	return m.start()
+	c.Check(m.start())
 }
 
 // connect returns etcd's client with its default settings.
-func (c *cluster) connect(members []*member, options ...grpc.DialOption) (*clientv3.Client, error) {
+func (c *cluster) connect(members []*member, options ...grpc.DialOption) *clientv3.Client {
 	config := clientv3.Config{
 		Logger: zap.NewNop(), DialOptions: append(options, grpc.WithContextDialer(c.network.Dial)),
 	}
@@ -143,13 +127,9 @@ func (c *cluster) connect(members []*member, options ...grpc.DialOption) (*clien
 		config.Endpoints = append(config.Endpoints, m.Client)
 	}
 	client, err := clientv3.New(config)
-	if err == nil {
-		c.cleanups = append(c.cleanups, func() error {
-			_ = client.Close() // reports the cancellation that it causes
-			return nil
-		})
-	}
-	return client, err
+	c.Check(err)
+	c.CloseAtEnd(client)
+	return client
 }
 
 // findLeader returns the index of the leader, and records the members' IDs.
@@ -176,24 +156,24 @@ func (c *cluster) peers(m *member) []*member {
 }
 
 // repair ends every fault.
-func (c *cluster) repair() (err error) {
+func (c *cluster) repair() {
 	c.network.Heal()
 	for _, m := range c.members {
 		m.syncDelay.Store(0)
 		m.stalled.Store(false)
-		err = errors.Join(err, m.cgroup.LiftCPULimit())
+		c.Check(m.cgroup.LiftCPULimit())
 		if m.down {
-			err = errors.Join(err, m.start())
+			c.Check(m.start())
 		} else {
 			_ = m.Signal(syscall.SIGCONT) // sample reports a process that has ended
 		}
 	}
-	return err
 }
 
-// monitor samples the members until ctx ends.
-func (c *cluster) monitor(ctx context.Context) {
-	for sleep.For(ctx, 100*time.Millisecond) {
+// monitor samples the members until the script ends.
+func (c *cluster) monitor() {
+	for {
+		c.Sleep(100 * time.Millisecond)
 		for _, m := range c.members {
 			m.sample()
 		}
@@ -209,11 +189,4 @@ func (c *cluster) cpuTime() (sum time.Duration) {
 		m.mu.Unlock()
 	}
 	return sum
-}
-
-func (c *cluster) close() (err error) {
-	for _, cleanup := range slices.Backward(c.cleanups) {
-		err = errors.Join(err, cleanup())
-	}
-	return err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -19,15 +18,14 @@ import (
 	"sluice/bench/report/term"
 )
 
-const usage = `Usage: %s compare faults [flags]
-
-Applies one fault at a time to a cluster under a steady load, and measures failed calls, latency, memory, peer ` +
-	`traffic and CPU time. It fails if Sluice breaks one of the rules in go doc ./bench/compare/faults. Needs Linux.`
+// About is the help text of the command.
+const About = `Applies one fault at a time to a cluster under a steady load, and measures failed calls, latency, ` +
+	`memory, peer traffic and CPU time. It fails if Sluice breaks one of the rules in go doc ./bench/compare/faults. ` +
+	`Needs Linux.`
 
 // Run is the command.
-func Run(ctx context.Context, h host.Host, args []string) (err error) {
-	plan := Plan{}
-	f := flags.New(h.Bench+" compare faults", fmt.Sprintf(usage, h.Bench))
+func Run(c *compare.Comparison) {
+	plan, f := Plan{}, c.Flags
 	pattern := f.String("run", "", "run only the rows whose name matches this regular `expression`")
 	list := f.Bool("list", false, "print the names of the rows and exit")
 	beside := f.String("beside", "etcd,baseline,untraced", "the `runs` to compare Sluice with, or none")
@@ -36,55 +34,35 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	f.IntVar(&plan.Count, "count", 1, "`number` of runs of each row")
 	f.IntVar(&plan.Parallel, "parallel", 1, "`number` of clusters at a time; each takes up to 1 GiB of memory")
 	f.StringVar(&plan.Logs, "logs", "", "keep the members' logs in this `directory`")
-	if err := f.Read(args, h.Stdout); err != nil {
-		return err
+	c.Check(f.Read(c.Args, c.Stdout))
+	c.Validate(plan.Count >= 1 && plan.Parallel >= 1, "--count and --parallel must be at least 1")
+	c.Validate(plan.Members == 3 || plan.Members == 5, "--members must be 3 or 5")
+	for name := range strings.SplitSeq(*beside, ",") {
+		c.Validate(*beside == "none" || slices.Contains(References(), Side(name)),
+			fmt.Sprintf("--beside takes none, or some of %v with commas between them", References()))
+		plan.Beside = append(plan.Beside, Side(name))
 	}
-	rows, errRows := selectRows(*pattern, *list)
-	plan.Beside, err = parseSides(*beside)
-	if plan.Count < 1 || plan.Parallel < 1 {
-		err = errors.Join(err, errors.New("--count and --parallel must be at least 1"))
-	}
-	if plan.Members != 3 && plan.Members != 5 {
-		err = errors.Join(err, errors.New("--members must be 3 or 5"))
-	}
-	if err = errors.Join(errRows, err); err != nil {
-		return flags.Invalid(err)
+	rows, err := selectRows(*pattern, *list)
+	c.Check(flags.Invalid(err))
+	if *list {
+		for _, r := range rows {
+			c.Out.Linef("%s", r.Name)
+		}
+		return
 	}
 	for i := range rows {
 		rows[i].load.memoryLimited = rows[i].load.memoryLimited || *limited
 	}
-	out := term.NewWriter(h.Stdout)
-	if *list {
-		for _, r := range rows {
-			out.Linef("%s", r.Name)
-		}
-		return out.Err()
+	if status, isolated := machine.RunIsolated(c); isolated {
+		c.Fail(host.ExitStatus(status))
+		return
 	}
-	if status, isolated := machine.RunIsolated(ctx); isolated {
-		return host.ExitStatus(status)
-	}
-	if plan.Dir, err = os.MkdirTemp("", "sluice-faults-"); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(plan.Dir)) }()
-	if err := plan.complete(h); err != nil {
-		return err
-	}
-	return errors.Join(plan.runAndReport(ctx, rows, out), out.Err())
-}
-
-// parseSides parses the value of --beside.
-func parseSides(list string) (sides []Side, err error) {
-	if list == "none" {
-		return nil, nil
-	}
-	for name := range strings.SplitSeq(list, ",") {
-		if !slices.Contains(References(), Side(name)) {
-			return nil, fmt.Errorf("--beside takes none, or some of %v with commas between them", References())
-		}
-		sides = append(sides, Side(name))
-	}
-	return sides, nil
+	plan.Dir, c.Alone = tempDir(c.Script, ""), !slices.Contains(plan.Beside, Etcd)
+	plan.Host, plan.Logs = machine.Inspect(plan.Dir), cmp.Or(plan.Logs, filepath.Join(plan.Dir, "logs"))
+	plan.Sluice, err = exec.LookPath(c.Servers()[0].Program)
+	c.Check(err)
+	plan.Etcd = c.Etcd.Program
+	c.Fail(plan.runAndReport(c, rows, c.Out))
 }
 
 // selectRows returns the rows that match pattern. It must mention the long ones, unless they are only listed.
@@ -103,19 +81,6 @@ func selectRows(pattern string, listed bool) ([]Row, error) {
 	return rows, nil
 }
 
-// complete inspects the machine, and finds or builds the programs.
-func (p *Plan) complete(h host.Host) error {
-	p.Host, p.Logs = machine.Inspect(p.Dir), cmp.Or(p.Logs, filepath.Join(p.Dir, "logs"))
-	c := compare.Comparison{Host: h, Alone: !slices.Contains(p.Beside, Etcd)}
-	servers, err := c.Servers()
-	if err != nil {
-		return err
-	}
-	p.Etcd = servers[len(servers)-1].Program
-	p.Sluice, err = exec.LookPath(servers[0].Program)
-	return err
-}
-
 // runAndReport runs the rows that this machine can run. It returns an error if there is a finding or a failed run.
 func (p Plan) runAndReport(ctx context.Context, rows []Row, out *term.Writer) error {
 	var skipped strings.Builder
@@ -131,7 +96,7 @@ func (p Plan) runAndReport(ctx context.Context, rows []Row, out *term.Writer) er
 	comparisons := p.Run(ctx, rows, func(line string) { out.Linef("%s", line) })
 	report(out, comparisons)
 	out.Linef("\n%s%s", stopMeter(), skipped.String())
-	err := ctx.Err()
+	var err error
 	for _, c := range comparisons {
 		for _, finding := range c.Findings() {
 			err = errors.Join(err, fmt.Errorf("FINDING: %s: %s", c.Row.Name, finding))

@@ -1,22 +1,6 @@
 package faults
 
-import (
-	"errors"
-	"io"
-	"testing"
-
-	"sluice/bench/command/flags"
-	"sluice/bench/command/host"
-)
-
-func TestBadArgumentsAreUsageErrors(t *testing.T) {
-	for _, arg := range []string{"--run=no-such-row", "--run=(", "--beside=other", "--count=0", "--members=4", "--soak"} {
-		err := Run(t.Context(), host.Host{Stdout: io.Discard}, []string{arg})
-		if _, ok := errors.AsType[flags.UsageError](err); !ok {
-			t.Errorf("%s: got %v, want a usage error", arg, err)
-		}
-	}
-}
+import "testing"
 
 func TestLongRowsRunOnlyWhenNamed(t *testing.T) {
 	for pattern, want := range map[string]string{

@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -111,11 +110,4 @@ func (m *member) gone() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.crash != "" || m.removed.Load()
-}
-
-func (m *member) awaitServing(ctx context.Context) error {
-	return retry(ctx, "read through "+m.Name, func(ctx context.Context) error {
-		_, err := m.admin.Get(ctx, readKey)
-		return err
-	})
 }

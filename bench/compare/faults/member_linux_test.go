@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/bench/compare"
 	"sluice/bench/process"
 )
 
@@ -24,7 +25,8 @@ func TestMemberAboveItsMemoryBoundIsKilled(t *testing.T) {
 		t.Fatalf("a small process has ended: %s", m.crash)
 	}
 	m.bytesMax = 1
-	if !await(t.Context(), time.Minute, goneAfterSample) || !strings.Contains(m.crash, "was killed") {
+	err = compare.Play(t.Context(), func(s *compare.Script) { s.Await(time.Minute, time.Millisecond, goneAfterSample) })
+	if err != nil || !strings.Contains(m.crash, "was killed") {
 		t.Fatalf("the process was not killed: %q", m.crash)
 	}
 	<-m.Exited()

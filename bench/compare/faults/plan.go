@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"sluice/bench/compare"
 	"sluice/bench/compare/faults/network"
 	"sluice/bench/launch/machine"
 )
@@ -60,9 +61,6 @@ func (p Plan) Lacks(r Row) error {
 		return err
 	}
 	probe.Close()
-	if r.millicores == 0 {
-		return nil
-	}
 	group, err := machine.NewCPUCgroup(r.millicores)
 	if err != nil {
 		return err
@@ -142,22 +140,24 @@ func (c *Comparison) add(s Side, r Result, err error) {
 }
 
 func (p Plan) runJob(ctx context.Context, j *job) (result Result, err error) {
-	if ctx.Err() != nil {
-		return result, ctx.Err()
-	}
 	s := setup{row: j.row, side: j.side, program: p.Sluice, members: p.Members, host: p.Host}
 	if j.side == Etcd {
 		s.program = p.Etcd
 	}
 	s.logs = filepath.Join(p.Logs, j.row.Name, fmt.Sprint(j.side, "-", j.repetition+1))
-	err = os.MkdirAll(s.logs, 0o755)
-	if err != nil {
-		return result, err
-	}
-	s.dir, err = os.MkdirTemp(p.Dir, "cost-")
-	if err != nil {
-		return result, err
-	}
-	result, err = measure(ctx, s)
-	return result, errors.Join(err, os.RemoveAll(s.dir))
+	err = compare.Play(ctx, func(script *compare.Script) {
+		script.Check(ctx.Err())
+		script.Check(os.MkdirAll(s.logs, 0o755))
+		s.dir = tempDir(script, p.Dir)
+		result = (&run{cluster: cluster{Script: script}, row: j.row}).measure(s)
+	})
+	return result, err
+}
+
+// tempDir creates a directory that lasts until the script ends.
+func tempDir(s *compare.Script, parent string) string {
+	dir, err := os.MkdirTemp(parent, "sluice-faults-")
+	s.Check(err)
+	s.Cleanup(func() error { return os.RemoveAll(dir) })
+	return dir
 }

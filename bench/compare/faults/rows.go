@@ -81,7 +81,7 @@ func processRows() []Row {
 	const ms = time.Millisecond
 	return []Row{
 		row("rolling-restart", leader, restartEach, noCallFails, stopsArePrompt).lasting(0),
-		row("leader-moves", leader, moveLeader(9)),
+		row("leader-moves", leader, moveLeader),
 		row("leader-replaced", leader, replace).lasting(0),
 		row("follower-removed", follower, remove, allEndpointsFailNoMoreThanOnEtcd).lasting(0),
 		row("leader-killed", leader, kill, noCallFailsViaHealthy),
@@ -96,7 +96,7 @@ func processRows() []Row {
 
 func diskRows() []Row {
 	return []Row{
-		row("leader-disk-slow", leader, slowSyncs(100*time.Millisecond)),
+		row("leader-disk-slow", leader, slowSyncs),
 		row("leader-disk-stalls", leader, stallSyncs, failsATenthOfEtcd).lasting(30 * time.Second),
 		row("follower-disk-stalls", follower, stallSyncs).lasting(30 * time.Second),
 		row("busy-disk-stalls", follower, stallSyncs, noCallFails).lasting(35 * time.Second).under(busyLoad),

@@ -2,7 +2,6 @@ package faults
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,7 +9,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/launch/machine"
-	"sluice/internal/sleep"
 )
 
 const (
@@ -38,47 +36,27 @@ type run struct {
 }
 
 // measure carries out a run.
-func measure(ctx context.Context, s setup) (result Result, err error) {
-	r := &run{row: s.row, result: Result{runs: 1}}
-	ctx, cancel := context.WithCancel(ctx)
-	var background sync.WaitGroup
-	defer func() {
-		cancel()
-		background.Wait()
-		err = errors.Join(err, r.close())
-	}()
-	err = r.start(ctx, s)
-	if err != nil {
-		return result, err
-	}
-	background.Go(func() { r.monitor(ctx) })
-	r.clients, err = newClients(&r.cluster, s.row.load, r.members[s.row.target])
-	if err != nil {
-		return result, err
-	}
+func (r *run) measure(s setup) Result {
+	r.start(s)
+	r.Go(r.monitor)
+	r.clients = newClients(&r.cluster, s.row.load, r.members[s.row.target])
 	for _, c := range r.subscribers() {
-		err = c.subscribe(ctx, &background)
-		if err != nil {
-			return result, err
-		}
+		c.subscribe()
 	}
-	w, err := r.strike(ctx)
-	if err != nil {
-		return result, err
-	}
+	w := r.strike()
 	for _, c := range r.clients {
 		r.result.addCalls(c.path, c.calls, w)
 	}
-	r.result.elections = r.terms.during(w)
+	r.result.runs, r.result.elections = 1, r.terms.during(w)
 	if len(r.result.elections) == 0 {
 		r.result.sameLeader++
 	}
-	err = r.verify(ctx)
+	r.verify()
 	for _, m := range r.members {
 		m.kill()
 		r.result.addMember(m)
 	}
-	return r.result, errors.Join(err, ctx.Err())
+	return r.result
 }
 
 // subscribers returns the clients that read, watch and renew a lease.
@@ -90,8 +68,8 @@ func (r *run) subscribers() []*client {
 }
 
 // strike runs the load from before the fault until the clients have recovered, and waits for the calls in flight.
-func (r *run) strike(ctx context.Context) (w window, err error) {
-	sending, stopSending := context.WithCancel(ctx)
+func (r *run) strike() (w window) {
+	sending, stopSending := context.WithCancel(r)
 	var inFlight sync.WaitGroup
 	defer func() {
 		stopSending()
@@ -103,25 +81,19 @@ func (r *run) strike(ctx context.Context) (w window, err error) {
 		inFlight.Wait()
 	}()
 	for i, c := range r.clients { // staggered, so that the clients' calls do not coincide
-		c.send(ctx, sending, r.row.load, time.Now().Add(time.Duration(i)*11*time.Millisecond), &inFlight)
+		c.send(r, sending, r.row.load, time.Now().Add(time.Duration(i)*11*time.Millisecond), &inFlight)
 	}
-	err = sleep.OrError(ctx, warmUp)
-	if err != nil {
-		return w, err
-	}
+	r.Sleep(warmUp)
 	cpu, peerBytes := r.cpuTime(), r.network.PeerBytes()
 	w.start = time.Now()
 	if r.row.fault != nil {
-		err = r.row.fault(ctx, &r.cluster, r.members[r.row.target])
+		r.row.fault(&r.cluster, r.members[r.row.target])
 	}
-	if err != nil {
-		return w, err
-	}
-	await(ctx, r.row.lasts-time.Since(w.start), func() bool { return slices.ContainsFunc(r.members, crashed) })
+	r.await(r.row.lasts-time.Since(w.start), func() bool { return slices.ContainsFunc(r.members, crashed) })
 	w.repaired = time.Now()
 	peerBytesAtRepair := r.network.PeerBytes()
-	err = r.repair()
-	if r.row.fault != nil && !await(ctx, recoveryMax, func() bool { return r.servedSince(w.repaired) }) {
+	r.repair()
+	if r.row.fault != nil && !r.await(recoveryMax, func() bool { return r.servedSince(w.repaired) }) {
 		r.result.unrecovered++
 	}
 	w.end = time.Now()
@@ -129,7 +101,7 @@ func (r *run) strike(ctx context.Context) (w window, err error) {
 	r.result.cpu = r.cpuTime() - cpu
 	r.result.peerBytes = r.network.PeerBytes() - peerBytes
 	r.result.healingBytes = r.network.PeerBytes() - peerBytesAtRepair
-	return w, errors.Join(err, ctx.Err())
+	return w
 }
 
 func crashed(m *member) bool { return m.gone() && !m.removed.Load() }
@@ -139,7 +111,7 @@ func (r *run) servedSince(t time.Time) bool {
 }
 
 // verify checks the keys on every member that remains, and then the watches and the leases.
-func (r *run) verify(ctx context.Context) error {
+func (r *run) verify() {
 	var revision int64
 	var admin *clientv3.Client
 	for _, m := range r.members {
@@ -148,7 +120,7 @@ func (r *run) verify(ctx context.Context) error {
 			continue
 		}
 		versions := map[string]int64{}
-		err := retry(ctx, "list the keys of "+m.Name, func(ctx context.Context) error {
+		r.Retry("list the keys of "+m.Name, func(ctx context.Context) error {
 			list, err := m.admin.Get(ctx, putPrefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 			if err != nil {
 				return err
@@ -159,53 +131,38 @@ func (r *run) verify(ctx context.Context) error {
 			revision, admin = list.Header.Revision, m.admin
 			return nil
 		})
-		if err != nil {
-			return err
-		}
 		var calls []call
 		for _, c := range r.clients {
 			calls = append(calls, c.calls...)
 		}
 		r.result.audit = r.result.worst(auditPuts(calls, versions))
 	}
-	if admin == nil { // the crashes are the result
-		return nil
+	if admin != nil { // otherwise the crashes are the result
+		r.verifySubscriptions(admin, revision)
 	}
-	return r.verifySubscriptions(ctx, admin, revision)
 }
 
-func (r *run) verifySubscriptions(ctx context.Context, admin *clientv3.Client, revision int64) error {
+func (r *run) verifySubscriptions(admin *clientv3.Client, revision int64) {
 	for _, c := range r.subscribers() {
 		caughtUp := c.stranded() || r.result.unrecovered > 0 ||
-			await(ctx, recoveryMax, func() bool { return c.watched.Load() >= revision })
+			r.await(recoveryMax, func() bool { return c.watched.Load() >= revision })
 		if !caughtUp || c.watchFaults.Load() > 0 {
 			r.result.brokenWatches++
 		}
 		if c.path != viaHealthy {
 			continue
 		}
-		err := retry(ctx, "query a lease", func(ctx context.Context) error {
+		r.Retry("query a lease", func(ctx context.Context) error {
 			lease, err := admin.TimeToLive(ctx, c.lease)
 			if err == nil && lease.TTL < 0 {
 				r.result.lostLeases++
 			}
 			return err
 		})
-		if err != nil {
-			return err
-		}
 	}
-	return nil
 }
 
 // await reports whether done becomes true within the limit.
-func await(ctx context.Context, limit time.Duration, done func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for !done() {
-		if !sleep.For(ctx, 20*time.Millisecond) {
-			return false
-		}
-	}
-	return true
+func (r *run) await(limit time.Duration, done func() bool) bool {
+	return r.Await(limit, 20*time.Millisecond, done)
 }

@@ -34,10 +34,8 @@ import (
 	"time"
 
 	"sluice/bench/command/flags"
-	"sluice/bench/command/host"
 	"sluice/bench/command/measure"
 	"sluice/bench/compare"
-	"sluice/bench/launch"
 	"sluice/bench/launch/collector"
 	"sluice/bench/launch/volumes"
 	"sluice/bench/load/fleet"
@@ -52,13 +50,14 @@ const searchPeriod = 30 * time.Second
 // requestTimeout is the default of sluice bench.
 const requestTimeout = 30 * time.Second
 
-const about = `Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints ` +
+// About is the help text of the command.
+const About = `Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints ` +
 	`the ratios.`
 
 // Run is the command compare fleet.
-func Run(ctx context.Context, h host.Host, args []string) (err error) {
+func Run(c *compare.Comparison) {
 	o := fleet.Options{Extended: true, BeforeRestart: process.Evict}
-	c, f := compare.New(h, "fleet", about)
+	f := c.Flags
 	validate := o.Register(f)
 	count := f.Int("members", 1, "`number` of members")
 	etcdStart := f.Int("etcd-start-nodes", 0, "`number` of nodes in etcd's first trial (default --start-nodes)")
@@ -71,15 +70,9 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 		"revision and waits for its watch, which has no previous values")
 	traced := f.Bool("traced", false, "let Sluice trace every request, and export to a collector that only counts")
 	file := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
-	if err := c.Parse(f, args); err != nil {
-		return err
-	}
-	if err := validate(); err != nil {
-		return flags.Invalid(err)
-	}
-	if err := checkFleetFlags(f, o, *count, *etcdStart); err != nil {
-		return flags.Invalid(err)
-	}
+	c.Parse()
+	c.Check(flags.Invalid(validate()))
+	c.Check(flags.Invalid(checkFleetFlags(f, o, *count, *etcdStart)))
 	if o.Search && !f.Given("period") {
 		o.Period = searchPeriod
 	}
@@ -89,19 +82,15 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	}
 	if *traced {
 		sink, err := collector.Counting()
-		if err != nil {
-			return err
-		}
-		defer sink.Stop()
-		c.SluiceFlags, load = sink.TraceAll(c.SluiceFlags), load+", every request to Sluice traced"
+		c.Check(err)
+		context.AfterFunc(c, sink.Stop)
+		c.Sluice.Flags, load = sink.TraceAll(c.Sluice.Flags), load+", every request to Sluice traced"
 	}
 	var mounted fleet.Volumes
 	if *profile != "" {
-		v, mountErr := volumes.Mount(*profile, c.Dir, *count)
-		if mountErr != nil {
-			return mountErr
-		}
-		defer func() { err = errors.Join(err, v.Unmount()) }()
+		v, err := volumes.Mount(*profile, c.Dir, *count)
+		c.Check(err)
+		c.Cleanup(v.Unmount)
 		mounted, load = v, load+", modelled "+*profile+" volumes"
 		if !f.Given("history") {
 			o.History = fleet.Period
@@ -109,24 +98,22 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	}
 	report := page.Page{Title: "Sluice and etcd as the store of a Kubernetes cluster"}
 	report.Section("What was run", load, "Machine: "+measure.Hardware())
-	err = c.Each(ctx, load, func(server launch.Server) (compare.Run, error) {
+	c.Out.Linef("%s", load)
+	r := c.Measure(compare.Row{Name: load, Script: func(t *compare.Trial) {
 		o := o
-		if server.Name == "etcd" && *etcdStart > 0 {
+		if t.Server.Name == compare.Etcd && *etcdStart > 0 {
 			o.Nodes = *etcdStart
 		}
-		result, err := runOnce(ctx, c, o, *count, server, mounted)
-		if err != nil {
-			return compare.Run{}, err
-		}
+		c.Out.Linef("\n%s, run %d of %d", t.Server.Name, t.Pair+1, c.Pairs)
+		result := runOnce(c, t, o, *count, mounted)
 		result.Print(c.Out)
-		result.Draw(&report, server.Name+": ")
-		run := compare.Run{Fleet: result}
+		result.Draw(&report, t.Server.Name+": ")
+		t.Run.Fleet = result
 		for _, figure := range append(result.Figures(), result.DiskFigures(o.Phases)...) {
-			run.Figures = append(run.Figures, compare.Figure(figure))
+			t.Add(figure.Name, figure.Value)
 		}
-		return run, nil
-	})
-	return errors.Join(err, finish(c, &report, *file))
+	}})
+	finish(c, r, &report, *file)
 }
 
 func checkFleetFlags(f *flags.Set, o fleet.Options, count, etcdStart int) error {
@@ -144,54 +131,50 @@ func checkFleetFlags(f *flags.Set, o fleet.Options, count, etcdStart int) error 
 }
 
 // finish prints each run's verdict, and stores the report unless no run has ended.
-func finish(c *compare.Comparison, report *page.Page, file string) error {
-	for _, r := range c.Results.Runs {
-		if result, ok := r.Fleet.(*fleet.Result); ok {
-			c.Out.Linef("%s: %s", r.Server, result.Verdict())
+func finish(c *compare.Comparison, r compare.Result, report *page.Page, file string) {
+	r.Print(c.Out)
+	for _, run := range r.Runs {
+		if run.Fleet != nil {
+			c.Out.Linef("%s: %s", run.Server, run.Fleet.Verdict())
 		}
 	}
-	if len(c.Results.Runs) == 0 {
-		return nil
+	if ratios := r.Table(); ratios.Rows != nil {
+		report.Section("Comparison")
+		report.Table("Ratios", ratios)
+		c.Check(report.Store(file))
 	}
-	report.Section("Comparison")
-	report.Table("Ratios", compare.Ratios(c.Results.Runs))
-	return report.Store(file)
 }
 
-func runOnce(
-	ctx context.Context, c *compare.Comparison, o fleet.Options, count int, server launch.Server, v fleet.Volumes,
-) (*fleet.Result, error) {
+func runOnce(c *compare.Comparison, t *compare.Trial, o fleet.Options, count int, v fleet.Volumes) *fleet.Result {
+	server := t.Server
 	o.Progress = func(line string) { c.Progress.Showf("%s, %s", server.Name, line) }
-	r, err := fleet.Start(ctx, o, fleet.Launch{
+	r, err := fleet.Start(t, o, fleet.Launch{
 		Program: server.Program, Count: count, Flags: server.Flags, Parent: c.Dir,
 		MemoryLimit: measure.MemoryLimit(server.Flags), Timeout: requestTimeout,
-		Volumes: v, OwnBackups: server.Name != "etcd",
+		Volumes: v, OwnBackups: server.Name != compare.Etcd,
 	})
-	if err != nil {
-		return nil, err
-	}
-	result, err := r.Run(ctx, func(t *fleet.Trial) {
+	t.Check(err)
+	t.Cleanup(r.Close)
+	result, err := r.Run(t, func(trial *fleet.Trial) {
 		c.Progress.Clear()
 		if o.Search {
-			c.Out.Linef("%s", t.Verdict())
+			c.Out.Linef("%s", trial.Verdict())
 		}
 	})
-	if err == nil && slices.Contains(server.Flags, "--enable-distributed-tracing") {
-		err = printTraceCounts(ctx, c.Out, r.Members())
+	t.Check(err)
+	if slices.Contains(server.Flags, "--enable-distributed-tracing") {
+		printTraceCounts(t, c.Out, r.Members())
 	}
-	return result, errors.Join(err, r.Close())
+	return result
 }
 
 // printTraceCounts shows whether a member has saved CPU time by dropping traces.
-func printTraceCounts(ctx context.Context, out *term.Writer, daemons []*process.Daemon) error {
+func printTraceCounts(t *compare.Trial, out *term.Writer, daemons []*process.Daemon) {
 	for _, d := range daemons {
-		metrics, err := d.Scrape(ctx)
-		if err != nil {
-			return err
-		}
+		metrics, err := d.Scrape(t)
+		t.Check(err)
 		dropped := process.SumSamples(metrics, "sluice_trace_dropped_total{")
 		out.Linef("Since its last start, %s has exported %.0f traces and dropped %.0f.",
 			d.Name, metrics[`sluice_trace_requests_total{outcome="exported"}`], dropped)
 	}
-	return nil
 }

@@ -2,103 +2,88 @@ package rows
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
+	"sluice/bench/compare"
 	"sluice/bench/launch"
+	"sluice/bench/load/builtin"
 	"sluice/bench/process"
-	"sluice/internal/sleep"
+	"sluice/stages/wire"
 )
 
-// clusterMembers is the size of the clusters that are measured.
-const clusterMembers = 3
+// databaseBytesMax is when members start anew before the next cell, far from the default quota.
+const databaseBytesMax = 800 << 20
 
-// beginCluster starts the members of a new cluster and fills it. Its leader is called until aim says otherwise.
-func (m *Member) beginCluster(ctx context.Context) error {
-	c, err := launch.Start(ctx, launch.Config{
-		Program: m.program.Path, Count: m.group.Members, Flags: m.program.Flags, Env: m.program.Env,
-		Parent: m.dir, Prefix: "cluster-", RTT: m.group.RTT,
-	}, func(c *launch.Cluster) error {
-		if m.group.Security == Plain {
+// member describes one member that the cells of a workload share. fill may be nil.
+func member(fill func(*compare.Trial), setups ...func(*process.Daemon) error) *compare.Cluster {
+	return &compare.Cluster{
+		Members: 1, Fill: fill, Kept: true, DatabaseBytesMax: databaseBytesMax,
+		Prepare: func(_ launch.Server, c *launch.Cluster) error {
+			d := c.Members[0]
+			for _, f := range d.Extra {
+				if pages, ok := strings.CutPrefix(f, "--listen-client-http-urls="); ok {
+					d.Pages = pages
+				}
+			}
+			for _, setup := range setups {
+				if err := setup(d); err != nil {
+					return err
+				}
+			}
 			return nil
-		}
-		return process.RequireCertificates(c.Cluster, filepath.Join(c.Dir, "certificates"))
-	})
-	if err != nil {
-		return err
-	}
-	m.cluster, m.daemon = c.Cluster, c.FirstLeader
-	return m.filled(ctx)
-}
-
-// leader waits until a member says that it leads, at most 30 s.
-func (m *Member) leader(ctx context.Context) (*process.Daemon, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for {
-		d, err := m.cluster.Leader(ctx)
-		if err == nil {
-			return d, nil
-		}
-		if err := sleep.OrError(ctx, 50*time.Millisecond); err != nil {
-			return nil, fmt.Errorf("%s: %w", m.Name, process.ErrNoLeader)
-		}
+		},
 	}
 }
 
-// aim makes clients of one address call the leader, or the first member that follows.
-func (m *Member) aim(ctx context.Context, leader bool) error {
-	d, err := m.leader(ctx)
-	if err != nil {
-		return err
-	}
-	m.daemon = d
-	if leader {
-		return nil
-	}
-	for _, other := range m.cluster.Members {
-		if other != d {
-			m.daemon = other
-			return nil
-		}
-	}
-	return fmt.Errorf("%s: no member follows", m.Name)
-}
-
-// at makes the cell call the leader, whoever that is before a run, or a member that follows.
-func (c Cell) at(leader bool) Cell {
-	run := c.Run
-	c.Name += ", at a follower"
-	if leader {
-		c.Name = c.Name[:len(c.Name)-len("a follower")] + "the leader"
-	}
-	c.Run = func(ctx context.Context, m *Member) (Sample, error) {
-		if err := m.aim(ctx, leader); err != nil {
-			return nil, err
-		}
-		return run(ctx, m)
-	}
+// newMember is like member, but each run has a new one.
+func newMember(fill func(*compare.Trial)) *compare.Cluster {
+	c := member(fill)
+	c.Kept = false
 	return c
 }
 
-// W14: three members, what they cost together.
-func clusters(s Settings) Family {
-	keys := s.Size(keySpace)
-	one, many := getTraffic(1, 1, keys, false), getTraffic(8, 64, keys, false)
-	spread := stockGetTraffic(9, 64, keys, false)
-	spread.spread = true
-	return Family{ID: "W14", Title: "three members, costs summed", Groups: []Group{
-		{Members: clusterMembers, Fill: filled(keys, 256), Cells: []Cell{
-			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", P50).at(true),
-			putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", P50).at(true),
-			stockPutTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", CPU).at(true),
-			putTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", CPU).at(true),
-			one.cell(s, "linearizable get", "get").at(true),
-			one.cell(s, "linearizable get", "get").at(false),
-			many.cell(s, "linearizable get", "get").at(true),
-			many.cell(s, "linearizable get", "get").at(false),
-			spread.cell(s, "linearizable get, spread", "get", CPU),
-		}},
-	}}
+// withTLS makes clients use TLS 1.3, and with mutual also certificates of their own.
+func withTLS(mutual bool) func(*process.Daemon) error {
+	return func(d *process.Daemon) error {
+		config, flags, err := process.Certify(filepath.Join(filepath.Dir(d.Dir), "certificates"), mutual)
+		d.TLS, d.Extra, d.Client = config, slices.Concat(d.Extra, flags), strings.Replace(d.Client, "http:", "https:", 1)
+		return err
+	}
+}
+
+// slowMember describes a member whose every sync takes longer.
+func slowMember(delay time.Duration) *compare.Cluster {
+	return member(func(t *compare.Trial) { t.Check(t.Targets[0].HurryTracer()) },
+		func(d *process.Daemon) error { return d.DelaySyncs(context.Background(), delay) }) // it only tries strace once
+}
+
+// three describes three members that the cells of a workload share.
+func (s settings) three(fill func(*compare.Trial)) *compare.Cluster {
+	return &compare.Cluster{Members: 3, RTT: s.rtt, Fill: fill, Kept: true, DatabaseBytesMax: databaseBytesMax}
+}
+
+// The positions among a trial's targets.
+const leader, follower = 0, 1
+
+// at makes the cell call the leader, whichever that is before a run, or a member that follows.
+func (c cell) at(role int) cell {
+	c.Name += []string{leader: ", at the leader", follower: ", at a follower"}[role]
+	return c.after(func(t *compare.Trial) {
+		t.FindLeader()
+		t.Targets = t.Targets[role : role+1]
+	})
+}
+
+// filled returns a Fill that writes n keys with values of size bytes.
+func filled(n, size int) func(*compare.Trial) {
+	return func(t *compare.Trial) {
+		put := &wire.PutRequest{Value: builtin.Noise(size)}
+		putAll(t, 16, n, min(100, 40<<10/(size+64)), func(i int) *wire.PutRequest {
+			put.Key = appendKey(put.Key[:0], i)
+			return put
+		})
+	}
 }

@@ -1,81 +1,104 @@
 package rows
 
 import (
-	"cmp"
-	"context"
-	"fmt"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"sluice/bench/compare"
 	"sluice/bench/process"
 	"sluice/bench/stats"
-
-	"golang.org/x/sys/unix"
 )
 
-// Work is what a run has done.
-type Work struct {
-	Ops     int
-	Latency *stats.Histogram // nil if nothing was timed
-}
+// The figures of the workloads. Latencies are in microseconds, sizes in bytes or MiB as the name says.
+const (
+	Ops       = "ops" // in the run
+	Rate      = "ops/s"
+	P50       = "p50 us"
+	P99       = "p99 us"
+	P999      = "p99.9 us"
+	Wall      = "wall ms"
+	Quiet     = "quiet p99 us"  // of the same writer with nothing beside it
+	Writer    = "writer p99 us" // where the other latencies are those of delivery
+	Slowdown  = "p99 to quiet"  // Writer to Quiet
+	CPU       = "CPU us/op"     // of the server, user and system
+	Allocs    = "allocs/op"
+	Bytes     = "B/op" // allocated
+	Fsyncs    = "fsyncs/op"
+	Reads     = "reads/op"    // system calls
+	Writes    = "writes/op"   // system calls
+	Log       = "log B/op"    // appended to the write-ahead log
+	Disk      = "disk B/op"   // written, without the next
+	Zeroed    = "zeroed B/op" // written as zeros ahead of the log
+	Switches  = "switches/op" // of the server's threads
+	Peak      = "peak MiB"    // resident, during the run
+	Extra     = "extra MiB"   // Peak beyond what was resident before the run
+	Resident  = "RSS MiB"     // after the run
+	Each      = "B each"      // resident bytes per idle thing
+	ClientCPU = "client us/op"
+	Stolen    = "stolen %" // of the processors' time: the host of a virtual machine kept it from running
+)
 
 // zeroedBytes is Sluice's count of the zeros that it writes ahead of its log: space being reserved, which
 // etcd does without writing.
 const zeroedBytes = "sluice_wal_zeroed_bytes_total"
 
-// measure runs do and returns what it cost the member, all daemons of a cluster together, per operation.
-func (m *Member) measure(ctx context.Context, do func() (Work, error)) (Sample, error) {
-	// Scraped twice, to know what a scrape itself allocates.
-	first, err := scrapeAll(ctx, m.cluster.Members)
-	if err != nil {
-		return nil, err
-	}
-	second, err := scrapeAll(ctx, m.cluster.Members)
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range m.cluster.Members {
+// measure runs do, adds what it cost all members together per operation, and returns the operations per second.
+func measure(t *compare.Trial, do func() (ops int)) (perSecond float64) {
+	first, second := t.Scrape(), t.Scrape() // twice, to know what a scrape itself allocates
+	for _, d := range t.Cluster.Members {
 		process.ResetPeak(d.PID())
 	}
-	before, err := readAll(m.cluster.Members)
-	if err != nil {
-		return nil, err
-	}
-	began, machine := time.Now(), process.ReadTicks()
-	work, err := do()
+	before, client, machine, began := t.Totals(), ownCPU(t), process.ReadTicks(), time.Now()
+	n := float64(do())
 	elapsed, stolen := time.Since(began), process.ReadTicks().StolenPercentSince(machine)
-	if err != nil {
-		return nil, err
-	}
-	after, err := readAll(m.cluster.Members)
-	if err != nil {
-		return nil, err
-	}
-	last, err := scrapeAll(ctx, m.cluster.Members)
-	if err != nil {
-		return nil, err
-	}
-	if work.Ops == 0 {
-		return nil, fmt.Errorf("%s: no operation ended in %v", m.Name, elapsed)
-	}
-	n := float64(work.Ops)
+	client, after, last := ownCPU(t)-client, t.Totals(), t.Scrape()
+	t.Require(n > 0, "no operation ended in %v", elapsed)
 	zeroed := last[zeroedBytes] - second[zeroedBytes] // of etcd, which has no such metric, 0
 	scraped := func(family string) float64 {
 		return max(0, last[family]-second[family]-(second[family]-first[family])) / n
 	}
-	s := Sample{
-		Ops: n, Rate: n / elapsed.Seconds(), CPU: micros(after.cpu-before.cpu) / n,
-		Allocs: scraped("go_memstats_mallocs_total"), Bytes: scraped("go_memstats_alloc_bytes_total"),
-		Fsyncs: scraped("etcd_disk_wal_fsync_duration_seconds_count"),
-		Log:    scraped("etcd_disk_wal_write_bytes_total"),
-		Reads:  float64(after.reads-before.reads) / n, Writes: float64(after.writes-before.writes) / n,
-		Disk: max(0, float64(after.disk-before.disk)-zeroed) / n, Zeroed: zeroed / n, Switches: float64(after.switches-before.switches) / n,
-		Peak: mebi(after.peak), Extra: mebi(after.peak - before.resident), Resident: mebi(after.resident),
-		ClientCPU: micros(after.client-before.client) / n, Stolen: stolen,
-	}
-	if h := work.Latency; h != nil && h.Count() > 0 {
-		s[P50], s[P99], s[P999] = quantile(h, 0.5), quantile(h, 0.99), quantile(h, 0.999)
-	}
-	return s, nil
+	t.Add(Ops, n)
+	t.Add(CPU, micros(after.CPU-before.CPU)/n)
+	t.Add(Allocs, scraped("go_memstats_mallocs_total"))
+	t.Add(Bytes, scraped("go_memstats_alloc_bytes_total"))
+	t.Add(Fsyncs, scraped("etcd_disk_wal_fsync_duration_seconds_count"))
+	t.Add(Reads, float64(after.Reads-before.Reads)/n)
+	t.Add(Writes, float64(after.Writes-before.Writes)/n)
+	t.Add(Log, scraped("etcd_disk_wal_write_bytes_total"))
+	t.Add(Disk, max(0, float64(after.WrittenBytes-before.WrittenBytes)-zeroed)/n)
+	t.Add(Zeroed, zeroed/n)
+	t.Add(Switches, float64(after.Switches-before.Switches)/n)
+	t.Add(Peak, mebi(after.Peak))
+	t.Add(Extra, mebi(after.Peak-before.Resident))
+	t.Add(Resident, mebi(after.Resident))
+	t.Add(ClientCPU, micros(client)/n)
+	t.Add(Stolen, stolen)
+	return n / elapsed.Seconds()
+}
+
+// measureCalls is like measure, and also adds the rate and the latency of the calls.
+func measureCalls(t *compare.Trial, send func() *sent) (calls *sent) {
+	t.Add(Rate, measure(t, func() int {
+		calls = send()
+		return calls.Succeeded
+	}))
+	addLatency(t, &calls.Latency)
+	return calls
+}
+
+func (l traffic) measure(t *compare.Trial) { measureCalls(t, l.open(t)) }
+
+func addLatency(t *compare.Trial, h *stats.Histogram) {
+	t.Add(P50, quantile(h, 0.5))
+	t.Add(P99, quantile(h, 0.99))
+	t.Add(P999, quantile(h, 0.999))
+}
+
+func ownCPU(t *compare.Trial) time.Duration {
+	var self unix.Rusage
+	t.Check(unix.Getrusage(unix.RUSAGE_SELF, &self))
+	return time.Duration(self.Utime.Nano() + self.Stime.Nano())
 }
 
 func quantile(h *stats.Histogram, q float64) float64 { return float64(h.Quantile(q)) / 1000 }
@@ -83,59 +106,3 @@ func quantile(h *stats.Histogram, q float64) float64 { return float64(h.Quantile
 func micros(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
 
 func mebi(bytes int64) float64 { return float64(bytes) / (1 << 20) }
-
-// usage is what the kernel has counted for a process, or several together, so far.
-type usage struct {
-	cpu            time.Duration
-	client         time.Duration // CPU of this process; set by readAll
-	reads, writes  int64         // system calls
-	disk           int64         // bytes
-	switches       int64
-	peak, resident int64 // bytes
-}
-
-// readAll reads what the daemons have used together, and what this process has. Their peaks need not have been at the
-// same time.
-func readAll(daemons []*process.Daemon) (usage, error) {
-	var self unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &self); err != nil {
-		return usage{}, fmt.Errorf("read our own CPU time: %w", err)
-	}
-	sum := usage{client: time.Duration(self.Utime.Nano() + self.Stime.Nano())}
-	for _, d := range daemons {
-		cpu, err := process.CPUTime(d.PID())
-		if err != nil {
-			return usage{}, err
-		}
-		io, ioErr := process.ReadIO(d.PID())
-		memory, memoryErr := process.ReadMemory(d.PID())
-		switches, switchesErr := process.Switches(d.PID())
-		err = cmp.Or(ioErr, memoryErr, switchesErr)
-		if err != nil {
-			return usage{}, fmt.Errorf("read the server's counters: %w", err)
-		}
-		sum.cpu += cpu
-		sum.reads += int64(io.SyscR)
-		sum.writes += int64(io.SyscW)
-		sum.disk += int64(io.WriteBytes)
-		sum.switches += switches
-		sum.peak += memory.Peak
-		sum.resident += memory.Resident
-	}
-	return sum, nil
-}
-
-// scrapeAll reads the metrics of all daemons, added up.
-func scrapeAll(ctx context.Context, daemons []*process.Daemon) (map[string]float64, error) {
-	sum := map[string]float64{}
-	for _, d := range daemons {
-		r, err := d.Scrape(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for name, v := range r {
-			sum[name] += v
-		}
-	}
-	return sum, nil
-}

@@ -1,12 +1,9 @@
 package rows
 
 import (
-	"context"
-	"fmt"
 	"time"
 
-	"sluice/bench/process"
-	"sluice/internal/sleep"
+	"sluice/bench/compare"
 )
 
 // settle is how long a member is left alone before its memory is read: time for a collection and for pages
@@ -14,103 +11,41 @@ import (
 const settle = 4 * time.Second
 
 // resident is the member's resident bytes once it has been left alone.
-func (m *Member) resident(ctx context.Context) (int64, error) {
-	if err := sleep.OrError(ctx, settle); err != nil {
-		return 0, err
-	}
-	u, err := readAll([]*process.Daemon{m.daemon})
-	return u.resident, err
-}
-
-// begin does something to a member; end takes it back.
-type begin func(ctx context.Context, m *Member) (end func(), err error)
-
-// memoryAfter starts the member anew, does something and reads what is resident then.
-func memoryAfter(do begin) func(context.Context, *Member) (Sample, error) {
-	return func(ctx context.Context, m *Member) (Sample, error) {
-		if err := m.Reset(ctx); err != nil {
-			return nil, err
-		}
-		end, err := do(ctx, m)
-		if err != nil {
-			return nil, err
-		}
-		defer end()
-		bytes, err := m.resident(ctx)
-		return Sample{Resident: mebi(bytes)}, err
-	}
+func resident(t *compare.Trial) int64 {
+	t.Sleep(settle)
+	return t.Totals().Resident
 }
 
 // memoryEach tells what n idle things cost in resident memory, each.
-func memoryEach(n int, do begin) func(context.Context, *Member) (Sample, error) {
-	return func(ctx context.Context, m *Member) (Sample, error) {
-		if err := m.Reset(ctx); err != nil {
-			return nil, err
-		}
-		before, err := m.resident(ctx)
-		if err != nil {
-			return nil, err
-		}
-		end, err := do(ctx, m)
-		if err != nil {
-			return nil, err
-		}
-		defer end()
-		after, err := m.resident(ctx)
-		return Sample{Resident: mebi(after), Each: float64(after-before) / float64(n)}, err
-	}
-}
-
-// idleWatches opens watchers of keys that nobody writes.
-func idleWatches(conns, streams, perStream int) begin {
-	return func(ctx context.Context, m *Member) (func(), error) {
-		of := func(i int) (string, string) { return fmt.Sprintf("/idle/%08d", i), "" }
-		crowd, err := m.join(ctx, watch{conns: conns, streams: streams, perStream: perStream, of: of})
-		if err != nil {
-			return nil, err
-		}
-		return func() { crowd.leave() }, nil
-	}
+func memoryEach(name, thing string, n int, open func(*compare.Trial), main ...string) cell {
+	return newCell(thousands(n)+name, thing, func(t *compare.Trial) {
+		before := resident(t)
+		open(t)
+		after := resident(t)
+		t.Add(Resident, mebi(after))
+		t.Add(Each, float64(after-before)/float64(n))
+	}, main...).slow()
 }
 
 // W16: memory, at rest and per idle thing.
-func memory(s Settings) Family {
-	keys, conns, streams, watchers := s.Size(300_000), s.Size(5_000), s.Size(10_000), s.Size(200_000)
-	nothing := func(context.Context, *Member) (func(), error) { return func() {}, nil }
-	written := func(ctx context.Context, m *Member) (func(), error) {
-		return func() {}, filled(keys, 256)(ctx, m)
+func memory(s settings) []cell {
+	keys, conns, streams, watchers := s.size(300_000), s.size(5_000), s.size(10_000), s.size(200_000)
+	atRest := func(name string) cell {
+		return newCell(name, "member", func(t *compare.Trial) { t.Add(Resident, mebi(resident(t))) }, Resident).slow()
+	}
+	idleWatches := func(conns, streams, perStream int) func(*compare.Trial) {
+		return func(t *compare.Trial) { watch{conns: conns, streams: streams, perStream: perStream}.join(t) }
 	}
 	// Each connection has made a call, as a client's would have.
-	connected := func(ctx context.Context, m *Member) (func(), error) {
-		all, err := m.lean(ctx, conns)
-		if err != nil {
-			return nil, err
-		}
-		t := getTraffic(conns, conns, 1, true)
-		_, err = t.driveLean(ctx, Settings{Duration: time.Minute, Ops: conns}, all)
-		return func() { closeAll(all) }, err
-	}
+	oneCall := keyCalls{keys: 1, getShare: 1, serializable: true}.closed(conns, 1, 0)
+	oneCall.calls = conns
 	perStream := max(1, watchers/min(streams, 1000))
-	cells := []Cell{
-		{
-			Name: "idle", Op: "member", Main: []Metric{Resident}, Run: memoryAfter(nothing),
-		}, {
-			Name: thousands(keys) + " keys x 256 B", Op: "member", Main: []Metric{Resident},
-			Run: memoryAfter(written),
-		}, {
-			Name: thousands(streams) + " idle watch streams on 100 connections", Op: "stream",
-			Main: []Metric{Each}, Run: memoryEach(streams, idleWatches(100, streams, 1)),
-		}, {
-			Name: thousands(conns) + " idle connections", Op: "connection", Long: true,
-			Run: memoryEach(conns, connected),
-		}, {
-			Name: thousands(watchers) + " idle watchers on " + thousands(watchers/perStream) + " streams",
-			Op:   "watcher", Long: true,
-			Run: memoryEach(watchers/perStream*perStream, idleWatches(20, watchers/perStream, perStream)),
-		},
-	}
-	for i := range cells {
-		cells[i].Alone = true
-	}
-	return Family{ID: "W16", Title: "memory", Groups: []Group{{Cells: cells}}}
+	shared := watchers / perStream
+	return on(newMember(nil),
+		atRest("idle"),
+		atRest(thousands(keys)+" keys x 256 B").after(filled(keys, 256)),
+		memoryEach(" idle watch streams on 100 connections", "stream", streams, idleWatches(100, streams, 1), Each),
+		memoryEach(" idle connections", "connection", conns, func(t *compare.Trial) { oneCall.send(t) }).long(),
+		memoryEach(" idle watchers on "+thousands(shared)+" streams", "watcher", shared*perStream,
+			idleWatches(20, shared, perStream)).long())
 }

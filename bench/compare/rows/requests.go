@@ -5,6 +5,8 @@ import (
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"sluice/stages/wire"
 )
 
 // The methods that are called over lean connections.
@@ -39,91 +41,13 @@ func appendPadded(dst []byte, n, width int) []byte {
 	return append(dst, text...)
 }
 
-func appendBytes(dst []byte, field protowire.Number, v []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(dst, field, protowire.BytesType), v)
-}
-
-func appendInt(dst []byte, field protowire.Number, v int64) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(dst, field, protowire.VarintType), uint64(v))
-}
-
-// appendPut appends a PutRequest.
-func appendPut(dst, key, value []byte, lease int64) []byte {
-	dst = appendBytes(appendBytes(dst, 1, key), 2, value)
-	if lease != 0 {
-		dst = appendInt(dst, 3, lease)
-	}
-	return dst
-}
-
-// rangeQuery is a RangeRequest.
-type rangeQuery struct {
-	key, end  string
-	limit     int
-	revision  int64
-	keysOnly  bool
-	countOnly bool
-}
-
-func (q rangeQuery) append(dst []byte) []byte {
-	dst = appendBytes(dst, 1, []byte(q.key))
-	if q.end != "" {
-		dst = appendBytes(dst, 2, []byte(q.end))
-	}
-	for field, v := range [...]int64{
-		3: int64(q.limit), 4: q.revision, 8: one(q.keysOnly), 9: one(q.countOnly),
-	} {
-		if v != 0 {
-			dst = appendInt(dst, protowire.Number(field), v)
-		}
-	}
-	return dst
-}
-
-func one(b bool) int64 {
-	if b {
-		return 1
-	}
-	return 0
-}
-
-// appendGet appends a RangeRequest for one key.
-func appendGet(dst, key []byte, serializable bool) []byte {
-	dst = appendBytes(dst, 1, key)
-	if serializable {
-		dst = appendInt(dst, 7, 1)
-	}
-	return dst
-}
-
-// appendGuardedPut appends the transaction that Kubernetes updates with: if the key was last modified at
-// revision, put, else get.
-func appendGuardedPut(dst, key, value []byte, revision int64) []byte {
-	compare := appendInt(nil, 2, 2) // equal is 0, the target is the modification revision
-	compare = appendInt(appendBytes(compare, 3, key), 6, revision)
-	dst = appendBytes(dst, 1, compare)
-	dst = appendBytes(dst, 2, appendBytes(nil, 2, appendPut(nil, key, value, 0)))
-	return appendBytes(dst, 3, appendBytes(nil, 1, appendGet(nil, key, false)))
-}
-
-// appendPuts appends a transaction of n puts, beginning with the key first.
-func appendPuts(dst []byte, first, n int, value []byte) []byte {
-	var put, key []byte
-	for i := range n {
-		key = appendKey(key[:0], first+i)
-		put = appendPut(put[:0], key, value, 0)
-		dst = appendBytes(dst, 2, appendBytes(nil, 2, put))
-	}
-	return dst
-}
-
 // appendWatch appends a WatchRequest that creates a watcher.
 func appendWatch(dst []byte, key, end string) []byte {
-	create := appendBytes(nil, 1, []byte(key))
+	create := wire.AppendBytesField(nil, 1, []byte(key))
 	if end != "" {
-		create = appendBytes(create, 2, []byte(end))
+		create = wire.AppendBytesField(create, 2, []byte(end))
 	}
-	return appendBytes(dst, 1, create)
+	return wire.AppendBytesField(dst, 1, create)
 }
 
 // fields calls fn for each field of a message: v is a number, b the bytes of a length-delimited one.

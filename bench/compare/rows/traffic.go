@@ -2,115 +2,59 @@ package rows
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/compare"
+	"sluice/bench/launch"
 	"sluice/bench/load/builtin"
 	"sluice/bench/load/lean"
 	"sluice/bench/load/loop"
 	"sluice/bench/process"
-
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"sluice/stages/wire"
 )
-
-// caller makes the calls of one lean connection. Slots are its calls in flight, 0 and up.
-type caller interface {
-	next(slot int, due time.Time, dst []byte) (method string, msg []byte)
-	answer(slot int, msg []byte) error
-}
-
-// traffic is a load of unary calls, by one of the two clients.
-type traffic struct {
-	conns   int
-	clients int     // calls in flight, over all connections, in a closed loop
-	rate    float64 // calls per second in an open loop, lean only; 0 is a closed loop
-	spread  bool    // the stock client's connections go to all members of a cluster
-	// One of these is set. Lean makes the caller of connection n; stock makes one call.
-	lean  func(n int, g *rand.Rand) caller
-	stock func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error
-	// beside runs along until its context ends; nil for none.
-	beside func(ctx context.Context, m *Member) error
-}
 
 // openInFlight is how many calls of an open loop may be under way: more than a member that stalls for a
 // second collects.
 const openInFlight = 20000
 
-// client names the generator in a cell's name.
-func (t traffic) client() string {
-	if t.stock != nil {
-		return "stock client"
-	}
-	return "lean client"
+// traffic is a load of unary calls, by one of the two clients.
+type traffic struct {
+	// leanCalls returns the Next and Answer of one connection. If it is nil, the stock client makes stockCall.
+	leanCalls func(conn int) lean.Load
+	stockCall func(client)
+
+	conns    int
+	inFlight int           // over all connections
+	rate     float64       // calls per second in an open loop; 0 is a closed loop
+	duration time.Duration // 0 is no limit
+	calls    int           // over all connections; 0 is no limit
+	tolerant bool          // failed calls are only counted
 }
 
-// name describes the load for a cell's name.
-func (t traffic) name(what string) string {
-	if t.rate > 0 {
-		return fmt.Sprintf("%s, %s", what, t.client())
-	}
-	return fmt.Sprintf("%s, %dx%d, %s", what, t.conns, t.clients, t.client())
+// sent is what the clients of a traffic saw.
+type sent struct {
+	loop.Tally
+	began     time.Time
+	perSecond float64 // successful calls
 }
 
-// sample loads m and measures it.
-func (t traffic) sample(ctx context.Context, m *Member, s Settings) (Sample, error) {
-	var do func() (Work, error)
-	if t.stock != nil {
-		daemons := []*process.Daemon{m.daemon}
-		if t.spread {
-			daemons = m.cluster.Members
-		}
-		clients, err := m.stockOf(daemons, t.conns)
-		if err != nil {
-			return nil, err
-		}
-		defer closeAll(clients)
-		do = func() (Work, error) { return t.driveStock(ctx, s, clients) }
-	} else {
-		conns, err := m.lean(ctx, t.conns)
-		if err != nil {
-			return nil, err
-		}
-		defer closeAll(conns)
-		do = func() (Work, error) { return t.driveLean(ctx, s, conns) }
+// plan returns the share of the n-th of some connections.
+func (l traffic) plan(start time.Time, conns, n int) loop.Plan {
+	p := loop.Plan{InFlight: share(l.inFlight, conns, n), Tolerant: l.tolerant}
+	if l.duration > 0 {
+		p.Until = start.Add(l.duration)
 	}
-	if t.beside == nil {
-		return m.measure(ctx, do)
+	if l.calls > 0 {
+		p.Calls = share(l.calls, conns, n)
 	}
-	besides, cancel := context.WithCancel(ctx)
-	ended := make(chan error, 1)
-	go func() { ended <- t.beside(besides, m) }()
-	sample, err := m.measure(ctx, do)
-	cancel()
-	return sample, errors.Join(err, <-ended)
-}
-
-// driveLean loads over lean connections, a goroutine for each.
-func (t traffic) driveLean(ctx context.Context, s Settings, conns []*lean.Conn) (Work, error) {
-	var tally loop.Tally
-	start := time.Now().Add(time.Millisecond)
-	err := loop.Parallel(ctx, len(conns), len(conns), func(ctx context.Context, n int) error {
-		plan := loop.Plan{
-			InFlight: share(t.clients, len(conns), n), Until: start.Add(s.Duration),
-		}
-		if s.Ops > 0 {
-			plan.Calls = share(s.Ops, len(conns), n)
-		}
-		if t.rate > 0 {
-			plan.InFlight, plan.Rate = openInFlight/len(conns), t.rate/float64(len(conns))
-			plan.Start = start.Add(time.Duration(float64(n) / t.rate * 1e9))
-		}
-		caller := t.lean(n, rand.New(rand.NewPCG(uint64(start.UnixNano()), uint64(n))))
-		_, err := conns[n].Run(ctx, lean.Load{Plan: plan, Next: caller.next, Answer: caller.answer, Tally: &tally})
-		return err
-	})
-	return workOf(&tally), err
-}
-
-func workOf(t *loop.Tally) Work {
-	return Work{Ops: t.Succeeded, Latency: &t.Latency}
+	if l.rate > 0 {
+		p.Rate, p.Start = l.rate/float64(conns), start.Add(time.Duration(float64(n)/l.rate*1e9))
+	}
+	return p
 }
 
 // share is the n-th of so many nearly equal parts of a whole, at least 1.
@@ -122,47 +66,149 @@ func share(whole, parts, n int) int {
 	return max(size, 1)
 }
 
-// driveStock loads through the stock client, a goroutine for each call in flight.
-func (t traffic) driveStock(ctx context.Context, s Settings, clients []*clientv3.Client) (Work, error) {
-	began := time.Now()
-	plan := loop.Plan{InFlight: t.clients, Calls: s.Ops, Until: began.Add(s.Duration)}
-	if most := s.OpsPerClient * t.clients; most > 0 && (s.Ops == 0 || s.Ops > most) {
-		plan.Calls = most
-	}
-	random := make([]*rand.Rand, t.clients)
-	for slot := range random {
-		random[slot] = rand.New(rand.NewPCG(uint64(began.UnixNano()), uint64(slot)))
-	}
-	var tally loop.Tally
-	err := plan.Run(ctx, func(ctx context.Context, c loop.Call) error {
-		return t.stock(ctx, clients[c.Slot%len(clients)], random[c.Slot])
-	}, tally.Add)
-	return workOf(&tally), err
-}
-
-// calls is a caller whose answers need no look beyond their status.
-type calls func(due time.Time, dst []byte) (string, []byte)
-
-func (c calls) next(_ int, due time.Time, dst []byte) (string, []byte) { return c(due, dst) }
-func (c calls) answer(int, []byte) error                               { return nil }
-
-// filled returns a Group's Fill that writes n keys with values of size bytes: many in a transaction, and many of those
-// under way.
-func filled(n, size int) func(context.Context, *Member) error {
-	batch := min(100, 40<<10/(size+64)) // within a stream's window
-	return func(ctx context.Context, m *Member) error {
-		value, at := builtin.Noise(size), 0
-		err := m.send(ctx, lean.Load{
-			Plan: loop.Plan{InFlight: 16, Calls: (n + batch - 1) / batch},
-			Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
-				count := min(batch, n-at)
-				at += count
-				return methodTxn, appendPuts(dst, at-count, count, value)
-			},
-		})
-		if err != nil {
-			return fmt.Errorf("write %d keys: %w", n, err)
+// open connects to the trial's targets, and returns a function that sends the load.
+func (l traffic) open(t *compare.Trial) (send func() *sent) {
+	var run func(*sent)
+	if l.leanCalls == nil {
+		clients := connectAll(t, l.conns)
+		run = func(s *sent) {
+			t.Check(l.plan(s.began, 1, 0).Run(t, func(_ context.Context, c loop.Call) error {
+				l.stockCall(clients[c.Slot%l.conns])
+				return nil
+			}, s.Add))
 		}
-		return nil
+	} else {
+		conns, loads := dial(t, t.Targets, l.conns), make([]lean.Load, l.conns)
+		for n := range loads {
+			loads[n] = l.leanCalls(n)
+		}
+		run = func(s *sent) {
+			t.Parallel(l.conns, l.conns, func(n int) {
+				loads[n].Plan, loads[n].Tally = l.plan(s.began.Add(time.Millisecond), l.conns, n), &s.Tally
+				_, err := conns[n].Run(t, loads[n])
+				t.Check(err)
+			})
+		}
+	}
+	return func() *sent {
+		s := &sent{began: time.Now()}
+		run(s)
+		s.perSecond = float64(s.Succeeded) / time.Since(s.began).Seconds()
+		return s
 	}
 }
+
+func (l traffic) tolerating() traffic { l.tolerant = true; return l }
+
+func (l traffic) send(t *compare.Trial) *sent { return l.open(t)() }
+
+// beside sends the load in the background, until the trial ends.
+func (l traffic) beside(t *compare.Trial) { t.Go(func() { l.send(t) }) }
+
+// sendTogether sends two loads at once.
+func sendTogether(t *compare.Trial, a, b traffic) (first, second *sent) {
+	wait := t.Go(func() { first = a.send(t) })
+	second = b.send(t)
+	wait()
+	return first, second
+}
+
+// dial spreads n lean connections over the members.
+func dial(t *compare.Trial, members []*process.Daemon, n int) (conns []*lean.Conn) {
+	for i := range n {
+		d := members[i%len(members)]
+		conn, err := lean.Dial(t, launch.Address(d), d.TLS, nil)
+		t.Check(err)
+		t.CloseAtEnd(conn)
+		conns = append(conns, conn)
+	}
+	return conns
+}
+
+// ownPrefix starts the keys that belong to one connection.
+const ownPrefix = "puts/"
+
+// keyCalls are puts and gets of single keys. Values need room for a stamp.
+type keyCalls struct {
+	// The keys are random, from the key first on. If keys is 0, each connection takes 1,000 of its own in turn.
+	first, keys  int
+	valueBytes   int
+	getShare     float64
+	serializable bool
+}
+
+func (k keyCalls) lean(conn int) lean.Load {
+	var key []byte
+	value, made := builtin.Noise(k.valueBytes), 0
+	return lean.Load{Next: func(_ int, due time.Time, dst []byte) (string, []byte) {
+		made++
+		if k.keys == 0 {
+			key = fmt.Appendf(key[:0], ownPrefix+"%d/%d", conn, made%1000)
+		} else {
+			key = appendKey(key[:0], k.first+rand.IntN(k.keys))
+		}
+		if rand.Float64() < k.getShare {
+			return methodRange, (&wire.RangeRequest{Key: key, Serializable: k.serializable}).Append(dst)
+		}
+		return methodPut, (&wire.PutRequest{Key: key, Value: stamp(value, due)}).Append(dst)
+	}}
+}
+
+func (k keyCalls) stock() func(client) {
+	value := string(builtin.Noise(k.valueBytes))
+	var opts []clientv3.OpOption
+	if k.serializable {
+		opts = append(opts, clientv3.WithSerializable())
+	}
+	return func(c client) {
+		if key := key(k.first + rand.IntN(k.keys)); rand.Float64() < k.getShare {
+			c.get(key, opts...)
+		} else {
+			c.put(key, value)
+		}
+	}
+}
+
+// closed returns a closed loop of the lean client, with the given number of calls in flight on each connection.
+func (k keyCalls) closed(conns, each int, duration time.Duration) traffic {
+	return traffic{leanCalls: k.lean, conns: conns, inFlight: conns * each, duration: duration}
+}
+
+// steady returns an open loop of the lean client.
+func (k keyCalls) steady(conns int, rate float64) traffic {
+	return traffic{leanCalls: k.lean, conns: conns, inFlight: openInFlight, rate: rate}
+}
+
+// sendAll makes n calls on a lean connection of its own. message appends the i-th request.
+func sendAll(t *compare.Trial, inFlight, n int, method string, message func(dst []byte, i int) []byte) {
+	if n == 0 {
+		return
+	}
+	d, made := t.Targets[0], 0
+	t.Check(lean.Run(t, launch.Address(d), d.TLS, lean.Load{
+		Plan: loop.Plan{InFlight: inFlight, Calls: n},
+		Next: func(_ int, _ time.Time, dst []byte) (string, []byte) {
+			made++
+			return method, message(dst, made-1)
+		},
+	}))
+}
+
+// putAll makes n puts, in transactions that must fit into the window of a stream.
+func putAll(t *compare.Trial, inFlight, n, perTxn int, put func(i int) *wire.PutRequest) {
+	sendAll(t, inFlight, (n+perTxn-1)/perTxn, methodTxn, func(dst []byte, txn int) []byte {
+		for i := txn * perTxn; i < min((txn+1)*perTxn, n); i++ {
+			dst = (&wire.TxnRequest{Success: []wire.RequestOp{{Put: put(i)}}}).Append(dst) // repeated fields add up
+		}
+		return dst
+	})
+}
+
+// grantAll creates the leases with the IDs 1 to n.
+func grantAll(t *compare.Trial, inFlight, n int, ttl int64) {
+	sendAll(t, inFlight, n, methodGrant, func(dst []byte, i int) []byte {
+		return wire.AppendIntField(wire.AppendIntField(dst, 1, ttl), 2, leaseID(i))
+	})
+}
+
+func leaseID(i int) int64 { return int64(i) + 1 }

@@ -1,47 +1,51 @@
 package rows
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/load/builtin"
+	"sluice/bench/load/lean"
+	"sluice/stages/wire"
 )
 
 // guarded updates keys as Kubernetes does: each call in flight owns some keys, so that every transaction
 // but the first on a key finds it as it was left.
 type guarded struct {
-	g      *rand.Rand
-	conn   int // of so many
-	slots  int // per connection
+	first  int // of the connection's keys
 	keys   int // per slot
 	value  []byte
-	last   [][]int64 // revision by slot and key
-	chosen []int     // by slot
+	last   []int64 // revision by key, from first on
+	chosen []int   // by slot
 	key    []byte
 }
 
-func guardedTraffic(conns, clients, keys, size int) traffic {
+func (s settings) guardedPuts(name string, conns, clients, keys, size int, main ...string) cell {
 	slots := (clients + conns - 1) / conns
 	each := max(1, keys/(slots*conns))
-	value := builtin.Noise(size)
-	return traffic{conns: conns, clients: clients, lean: func(n int, g *rand.Rand) caller {
-		c := &guarded{g: g, conn: n, slots: slots, keys: each, value: value, chosen: make([]int, slots)}
-		for range slots {
-			c.last = append(c.last, make([]int64, each))
+	return calls{settings: s, name: name, op: "transaction", leanCalls: func(conn int) lean.Load {
+		c := &guarded{
+			first: conn * slots * each, keys: each, value: builtin.Noise(size),
+			last: make([]int64, slots*each), chosen: make([]int, slots),
 		}
-		return c
-	}}
+		return lean.Load{Next: c.next, Answer: c.answer}
+	}}.lean(conns, clients, main...)
 }
 
+// next appends the transaction that Kubernetes updates with: if the key was last modified at a revision, put, else get.
 func (c *guarded) next(slot int, _ time.Time, dst []byte) (string, []byte) {
-	k := c.g.IntN(c.keys)
-	c.chosen[slot] = k
-	c.key = appendKey(c.key[:0], (c.conn*c.slots+slot)*c.keys+k)
-	return methodTxn, appendGuardedPut(dst, c.key, c.value, c.last[slot][k])
+	k := slot*c.keys + rand.IntN(c.keys)
+	c.chosen[slot], c.key = k, appendKey(c.key[:0], c.first+k)
+	txn := wire.TxnRequest{
+		Compare: []wire.Compare{{Target: int32(pb.Compare_MOD), Key: c.key, Operand: wire.OperandMod, Int: c.last[k]}},
+		Success: []wire.RequestOp{{Put: &wire.PutRequest{Key: c.key, Value: c.value}}},
+		Failure: []wire.RequestOp{{Range: &wire.RangeRequest{Key: c.key}}},
+	}
+	return methodTxn, txn.Append(dst)
 }
 
 // answer keeps the key's revision: that of the transaction if it put, else what the get says.
@@ -50,7 +54,7 @@ func (c *guarded) answer(slot int, msg []byte) error {
 	if err != nil {
 		return err
 	}
-	last := &c.last[slot][c.chosen[slot]]
+	last := &c.last[c.chosen[slot]]
 	if succeeded == 1 {
 		*last, err = dig(msg, 1, 3)
 		return err
@@ -62,32 +66,18 @@ func (c *guarded) answer(slot int, msg []byte) error {
 	return err
 }
 
-// stockGuardedTraffic reads a random key and updates it as of what was read: two calls are one operation.
-func stockGuardedTraffic(conns, clients, keys, size int) traffic {
-	value := string(builtin.Noise(size))
-	call := func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error {
-		k := key(g.IntN(keys))
-		got, err := c.Get(ctx, k)
-		if err != nil {
-			return err
-		}
-		last := int64(0)
-		if len(got.Kvs) > 0 {
-			last = got.Kvs[0].ModRevision
-		}
-		_, err = c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(k), "=", last)).
-			Then(clientv3.OpPut(k, value)).Else(clientv3.OpGet(k)).Commit()
-		return err
+// W4: the write of Kubernetes. The stock client reads a random key and updates it as of what was read.
+func txns(s settings) []cell {
+	value := string(builtin.Noise(1300))
+	update := calls{settings: s, name: "get, then guarded put 1.3 KB", op: "get and transaction"}
+	update.stockCall = func(c client) {
+		k := key(rand.IntN(s.keys()))
+		read := c.get(k).Kvs
+		expect(c.t, "the number of keys that were read", len(read), 1)
+		unchanged := clientv3.Compare(clientv3.ModRevision(k), "=", read[0].ModRevision)
+		_, err := c.Txn(c.t).If(unchanged).Then(clientv3.OpPut(k, value)).Else(clientv3.OpGet(k)).Commit()
+		c.t.Check(err)
 	}
-	return traffic{conns: conns, clients: clients, stock: call}
-}
-
-// W4: the write of Kubernetes.
-func txns(s Settings) Family {
-	keys := s.Size(keySpace)
-	cells := []Cell{
-		guardedTraffic(8, 64, keys, 1300).cell(s, "guarded put 1.3 KB", "transaction", CPU),
-		stockGuardedTraffic(8, 64, keys, 1300).cell(s, "get, then guarded put 1.3 KB", "get and transaction", CPU),
-	}
-	return Family{ID: "W4", Title: "update as Kubernetes does", Groups: []Group{{Fill: filled(keys, 1300), Cells: cells}}}
+	return on(member(filled(s.keys(), 1300)),
+		s.guardedPuts("guarded put 1.3 KB", 8, 64, s.keys(), 1300, CPU), update.stock(8, 64, CPU))
 }

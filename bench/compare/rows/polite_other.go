@@ -1,6 +1,0 @@
-//go:build !linux
-
-package rows
-
-// politely needs priorities of threads.
-func politely() {}
