@@ -2,7 +2,6 @@
 //
 //   - loop decides when each call is sent, and how it is timed and counted. All the others use it.
 //   - lean is a gRPC client that costs a tenth of etcd's.
-//   - puts is plain puts or gets over lean, with or without watchers.
 //   - builtin has the workloads of sluice bench, over etcd's client.
 //   - recording records a cluster's traffic, which builtin replays.
 //   - fleet models a Kubernetes cluster.
