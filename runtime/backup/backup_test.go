@@ -44,7 +44,7 @@ func start(t *testing.T, dir string) *Worker {
 	env := worker.Env{ID: 0xab, Log: zap.NewNop(), RequestTimeout: time.Minute}
 	never := func() bool { return false }
 	return New(env, Config{
-		Dir: dir, Interval: time.Hour, Keep: 1, Failures: NewFailures(prometheus.NewRegistry()),
+		Dir: dir, Interval: time.Hour, Keep: func() int { return 1 }, Failures: NewFailures(prometheus.NewRegistry()),
 		Board:    announce.New(env, announce.Config{Applied: func() uint64 { return 0 }}),
 		Snapshot: serve(content), Draining: never, Corrupt: never,
 		Barrier: func(context.Context) error { return nil }, CheckRoom: func(int64) error { return nil },

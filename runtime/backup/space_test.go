@@ -17,7 +17,7 @@ import (
 // the oldest.
 func withBackups(t *testing.T) *Worker {
 	w := start(t, t.TempDir())
-	w.core.keep = 2
+	w.cfg.Keep = func() int { return 2 }
 	for revision := range int64(5) {
 		f := newFile(time.Now().Add(time.Duration(revision-9)*time.Hour), w.env.ID, revision+1)
 		check(t, os.WriteFile(w.dir.join(f.name()), nil, 0o600))
@@ -60,7 +60,7 @@ func TestBackupThatLacksSpacePrunes(t *testing.T) {
 		"volume full":   {failWith(&os.PathError{Err: syscall.ENOSPC}), []int64{1, 4, 5}},
 		"over quota":    {failWith(syscall.EDQUOT), []int64{1, 4, 5}},
 		"other failure": {failWith(syscall.EIO), []int64{1, 2, 3, 4, 5}},
-		"keep all":      {func(w *Worker) { refuseRoom(w); w.core.keep = 0 }, []int64{1, 2, 3, 4, 5}},
+		"keep all":      {func(w *Worker) { refuseRoom(w); w.cfg.Keep = func() int { return 0 } }, []int64{1, 2, 3, 4, 5}},
 		"mismatch": {func(w *Worker) {
 			refuseRoom(w)
 			w.cfg.Board.Update(func(s *announce.Status) { s.Mismatch = true })

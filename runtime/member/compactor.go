@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"sluice/runtime/workers/compactor"
 	"sluice/runtime/workers/worker"
@@ -13,22 +14,30 @@ import (
 	"sluice/stages/wire"
 )
 
-// runCompactor compacts the history for --auto-compaction-retention, from when the member is ready until it stops.
+// runCompactor compacts the history for --auto-compaction-retention, from when the member is ready until it stops. A
+// new retention starts it again.
 func (m *Member) runCompactor(ctx context.Context) error {
-	if m.cfg.CompactRetention <= 0 || m.cfg.CompactNearQuota {
+	if m.cfg.CompactNearQuota {
 		return nil
 	}
-	ctx, cancel := worker.UntilStop(ctx, m.env)
-	defer cancel()
-	select {
-	case <-m.ready:
-		compactor.Run(ctx, compactor.Config{
-			Mode: m.cfg.CompactMode, Retention: m.cfg.CompactRetention, Revision: m.Revision, Compact: m.compact,
-			Leading: func() bool { return m.Leader() == m.MemberID() }, Logger: m.log,
-		})
-	case <-ctx.Done():
+	for err := worker.Await(ctx, m.env, m.ready); ; {
+		if err != nil {
+			return err
+		}
+		period, cancel := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		if retention := m.CompactRetention(); retention > 0 {
+			running.Go(func() {
+				compactor.Run(period, compactor.Config{
+					Mode: m.cfg.CompactMode, Retention: retention, Revision: m.Revision, Compact: m.compact,
+					Leading: func() bool { return m.Leader() == m.MemberID() }, Logger: m.log,
+				})
+			})
+		}
+		err = worker.Await(ctx, m.env, m.retained.changed)
+		cancel()
+		running.Wait()
 	}
-	return nil
 }
 
 // compact proposes a compaction in the system lane, where a flood of writes cannot keep it out. A revision that is

@@ -144,7 +144,7 @@ func (m *Member) Revision() int64 { return m.apply.Revision() }
 // DBSize is the database's size as of its last commit, and the quota: <= 0 means none.
 func (m *Member) DBSize() (total, inUse, quota int64) {
 	total, inUse = m.apply.Size()
-	return total, inUse, m.cfg.QuotaBytes
+	return total, inUse, m.backend.Quota()
 }
 
 // BufferedBytes returns the size of the changes that have been applied and are not yet in the database.

@@ -131,6 +131,11 @@ type Member struct {
 	removed worker.Signal // this member was removed from the cluster
 	noSpace worker.Signal // a write exceeded the quota
 
+	// What the tunable settings reach.
+	retained    *retention
+	quotaRaised worker.Signal
+	early       []func(context.Context) // changes from before Start, for stages that must run to take them
+
 	loops   *runtime.Supervisor
 	applied *appliedIndex
 	stored  storedIndex
@@ -284,7 +289,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		},
 		Removed: m.removed.Notify, Membership: m.net.know, Image: snapshots.Data,
 		CheckpointIndex: m.boot.Index, CheckpointEntries: m.cfg.SnapshotCount, CheckpointBytes: m.cfg.SnapshotBytes,
-		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(), QuotaBytes: m.cfg.QuotaBytes,
+		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(),
 		Defragments:     m.cfg.Defragments(),
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests, Pacer: m.pacing.Pacer,
@@ -377,6 +382,10 @@ func (m *Member) Start(ctx context.Context) {
 		l.start(m)
 	}
 	go m.failed()
+	for _, tell := range m.early {
+		tell(m.loops.Context())
+	}
+	m.early = nil
 }
 
 // failed begins the stop when a stage has failed or ctx has ended.

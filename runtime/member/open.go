@@ -110,11 +110,11 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 		started: time.Now(), witness: &acts.Witness{Events: cfg.Events},
 		volumes: cfg.newVolumes(), applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
 		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
-		stored: storedIndex{newAppliedIndex()},
+		stored: storedIndex{newAppliedIndex()}, retained: newRetention(cfg.Options), quotaRaised: worker.NewSignal(),
 	}
 	m.beginStop = sync.OnceFunc(func() { close(m.stopping) })
 	m.net.m = m // components may ask about connections while they are built
-	m.pacing = newPacing(cfg.QuotaBytes, m.volumes)
+	m.pacing = newPacing(m.volumes)
 
 	storage := cfg.storageConfig(m.volumes)
 	storage.Backend.Meter, storage.Backend.Requests = m.meters.backend, m.meters.requests

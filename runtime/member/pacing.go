@@ -1,6 +1,8 @@
 package member
 
 import (
+	"math"
+
 	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/runtime/workers/space"
@@ -17,11 +19,14 @@ type pacing struct {
 }
 
 // newPacing returns a pacer that keeps an eighth of the quota and the volumes' reserves out of reach.
-func newPacing(quotaBytes int64, volumes *space.Volumes) *pacing {
+func newPacing(volumes *space.Volumes) *pacing {
 	p := &pacing{}
 	cfg := pacer.Config{Now: tracing.Clock, Waiting: p.gate.Add, RoomBytes: volumes.Room}
-	if quotaBytes > 0 {
-		cfg.QuotaRoomBytes = func() int64 { return quotaBytes/8*7 - p.database.Occupied() }
+	cfg.QuotaRoomBytes = func() int64 {
+		if quota := p.database.Quota(); quota > 0 {
+			return quota/8*7 - p.database.Occupied()
+		}
+		return math.MaxInt64
 	}
 	p.Pacer = pacer.New(cfg)
 	return p

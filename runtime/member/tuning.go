@@ -1,6 +1,7 @@
 package member
 
 import (
+	"context"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -23,18 +24,27 @@ func (m *Member) Settings() *settings.Registry { return m.cfg.Settings }
 func (m *Member) settings() []settings.Setting {
 	return slices.Concat(
 		mailboxSettings(m.mailboxes()), creditSettings(m), proposeSettings(m.propose, m.cfg.priorityGap()),
-		backendSettings(m.backend),
+		backendSettings(m.backend), m.quotaSettings(), m.retentionSettings(),
 		[]settings.Setting{
 			bindSetter("batch-persist-bytes", m.persist.SetBatchBytes),
 			bindSetter("batch-persist-linger", m.persist.SetLinger),
 			bindCopy("raft-unsynced-bytes", m.cfg.UnsyncedBytes, func(n int64) {
-				_ = m.replicate.SetUnsyncedBytesMax(m.loops.Context(), n) // fails only when the member is stopping
+				m.tell(func(ctx context.Context) { _ = m.replicate.SetUnsyncedBytesMax(ctx, n) })
 			}),
 			bindCopy("revoke-rate", m.cfg.RevokesPerSecond, func(n int) {
-				_ = m.expire.SetRevokeRate(m.loops.Context(), n) // fails only when the member is stopping
+				m.tell(func(ctx context.Context) { _ = m.expire.SetRevokeRate(ctx, n) })
 			}),
 		},
 	)
+}
+
+// tell sends a change to a stage's loop, at once or when that starts. The send fails only when the member is stopping.
+func (m *Member) tell(send func(context.Context)) {
+	if m.loops == nil {
+		m.early = append(m.early, send)
+		return
+	}
+	send(m.loops.Context())
 }
 
 // bindSetter binds a number whose stage has no getter, and sets it to the table's default.
@@ -133,10 +143,8 @@ func creditSettings(m *Member) []settings.Setting {
 	applyCredits := func() int { return int(m.applyIn.credits.Load()) }
 	uncommitted := func() int64 { return m.propose.Limits().UncommittedBytes }
 	resize := func() {
-		// Resize fails only when the member is stopping, and then the limits no longer matter.
-		_ = m.replicate.Resize(m.loops.Context(), replicate.Room{
-			PersistCredits: persistCredits(), ApplyCredits: applyCredits(), BacklogBytes: uncommitted(),
-		})
+		room := replicate.Room{PersistCredits: persistCredits(), ApplyCredits: applyCredits(), BacklogBytes: uncommitted()}
+		m.tell(func(ctx context.Context) { _ = m.replicate.Resize(ctx, room) })
 	}
 	return []settings.Setting{
 		settings.Bind("mailbox-persist", persistCredits, func(n int) { m.persistIn.SetCapacity(n + 1); resize() }),

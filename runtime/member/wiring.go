@@ -118,6 +118,13 @@ func workerLoops() []loop {
 			runtime.Blocking("propose", "NOSPACE alarms"),
 		}},
 		{
+			name: "quota-curer", finding: condition.Alarm,
+			run: func(m *Member) runFunc { return m.runQuotaCure },
+			sends: []runtime.Edge{
+				runtime.Blocking("propose", "ends of NOSPACE alarms"),
+			},
+		},
+		{
 			name: "space-watcher", finding: condition.Volume,
 			run: func(m *Member) runFunc { return m.space.Run },
 			sends: []runtime.Edge{

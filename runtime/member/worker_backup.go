@@ -23,7 +23,7 @@ func (m *Member) backups() func(context.Context) error {
 		return off
 	}
 	return backup.New(m.env, backup.Config{
-		Dir: c.BackupDir, Keep: c.BackupKeep, Ledger: filepath.Join(c.snapDir(), datadir.Backups),
+		Dir: c.BackupDir, Keep: m.backupKeep, Ledger: filepath.Join(c.snapDir(), datadir.Backups),
 		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
 		Board:    m.board, Ready: m.ready, Failures: failures,
 		Snapshot: m.Snapshot, Draining: m.backend.Draining, Barrier: m.catchUpForBackup,

@@ -15,7 +15,7 @@ import (
 // autoCompact builds the worker that compacts when the quota is near.
 func (m *Member) autoCompact() func(context.Context) error {
 	cfg := autocompact.Config{
-		Retention: m.cfg.CompactRetention, Store: m.apply, Size: m.DBSize, Watched: m.watched, Compact: m.compactPhysically,
+		Retention: m.CompactRetention, Store: m.apply, Size: m.DBSize, Watched: m.watched, Compact: m.compactPhysically,
 		Metrics:  autocompact.NewMetrics(m.cfg.Metrics.Registry()),
 		Announce: func(recent bool) { m.board.Update(func(s *announce.Status) { s.CompactedEarly = recent }) },
 		Role: func() (counts, leads bool) {

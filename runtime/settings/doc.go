@@ -17,5 +17,6 @@
 //     functions that read the current value and pass a new one to its stage.
 //   - Invariants: a change of several settings is validated as a whole, and a rejected change has no effect. Changes
 //     are serialized, and each is logged with its old value, new value and author.
+//   - Timers: a temporary change ends by itself, unless a later change of the same setting has replaced it.
 //   - Restart: holds nothing durable. Changes are lost; only the start-up configuration lasts.
 package settings

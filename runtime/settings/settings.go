@@ -11,8 +11,6 @@ import (
 
 	"github.com/agnivade/levenshtein"
 	"go.uber.org/zap"
-
-	"sluice/internal/event"
 )
 
 // ErrInvalid is wrapped by every refusal of a change: an unknown name, or a value out of bounds.
@@ -54,6 +52,11 @@ type Value struct {
 	Restart *Restart `json:"restart,omitempty"`
 	// Effective is the value in effect, if the member has adapted it and it differs from Value.
 	Effective string `json:"effective,omitempty"`
+	// Note says what the value leads to, such as where the traces are.
+	Note string `json:"note,omitempty"`
+	// Until is when a temporary change ends, and Then is the value that follows it.
+	Until *time.Time `json:"until,omitempty"`
+	Then  string     `json:"then,omitempty"`
 }
 
 // Restart is the value that a setting will have after a restart with the same flags, variables and file.
@@ -89,6 +92,8 @@ type Registry struct {
 
 	mu   sync.Mutex // guards below; held while a change is made, so that changes follow on each other
 	list []*entry   // by name
+	// observers are called after each change.
+	observers []func()
 }
 
 type entry struct {
@@ -97,6 +102,7 @@ type entry struct {
 	saved bool // start comes from Restore
 	by    string
 	at    time.Time
+	undo  *undo // nil unless the value is temporary
 }
 
 // New makes an empty registry.
@@ -166,7 +172,13 @@ func (r *Registry) value(e *entry) Value {
 	if e.saved {
 		v.Origin = FromSaved
 	}
-	if e.unit != Text {
+	if e.note != nil {
+		v.Note = e.note()
+	}
+	if e.undo != nil {
+		v.Until, v.Then = new(e.undo.end.at), e.undo.value
+	}
+	if e.unit.Numeric() {
 		v.Min, v.Max = e.unit.Format(e.min), e.unit.Format(e.max)
 	}
 	if !e.at.IsZero() {
@@ -203,61 +215,10 @@ func (r *Registry) begin(changes []Change, saved bool) error {
 	return err
 }
 
-// Change makes all changes or none, and returns the settings that it was asked for as they are then. by says who asks;
-// it stands in the log. Errors as Check.
-func (r *Registry) Change(changes []Change, by string) ([]Value, error) {
-	return r.ChangeIf(nil, changes, by)
-}
-
-// ChangeIf is Change, but fails unless the settings in expected have those values, spelled as in List.
-func (r *Registry) ChangeIf(expected map[string]string, changes []Change, by string) ([]Value, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for name, value := range expected {
-		if at, found := r.find(name); !found || r.list[at].get() != value {
-			return nil, fmt.Errorf("another command has just changed %s; try again: %w", name, ErrInvalid)
-		}
-	}
-	steps, err := r.prepare(changes)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]Value, 0, len(steps))
-	for _, s := range steps {
-		old := s.get()
-		s.apply()
-		s.by, s.at = by, r.cfg.Now()
-		r.cfg.Logger.Info("setting changed", zap.String("setting", s.name),
-			zap.String("old", old), zap.String("new", s.get()), zap.String("by", by), r.eventOf(s.entry, old))
-		v := r.value(s.entry)
-		if v.Warning != "" {
-			r.cfg.Logger.Warn("setting has no effect", zap.String("setting", v.Name), zap.String("reason", v.Warning))
-		}
-		out = append(out, v)
-	}
-	return out, nil
-}
-
-// eventOf returns the log field that records a change, unless the setting had that value already.
-func (r *Registry) eventOf(s *entry, old string) zap.Field {
-	now := s.get()
-	if now == old {
-		return zap.Skip()
-	}
-	e := event.New(event.Setting, "On {member}, %s was changed from %s to %s by %s.", s.name, old, now, s.by)
-	if s.name == Rules {
-		e = event.New(event.Setting, "On {member}, %s was changed by %s.", s.name, s.by)
-		if r.cfg.RuleChanges != nil {
-			e.Names = ": " + r.cfg.RuleChanges(old, now)
-		}
-	}
-	e.Client = s.by
-	return e.Repeatable(s.name + " " + event.Member).Field()
-}
-
 // step is a change that was checked.
 type step struct {
 	*entry
+	text  string // the new value, as it was given
 	apply func()
 }
 
@@ -280,7 +241,7 @@ func (r *Registry) prepare(changes []Change) ([]step, error) {
 			wrong = append(wrong, fmt.Sprintf("%s=%q: %v", c.Name, c.Value, err))
 			continue
 		}
-		steps = append(steps, step{r.list[at], apply})
+		steps = append(steps, step{r.list[at], r.resolve(c), apply})
 	}
 	if len(wrong) > 0 {
 		return nil, fmt.Errorf("%s: %w", strings.Join(wrong, "; "), ErrInvalid)
@@ -293,6 +254,9 @@ func (r *Registry) resolve(c Change) string {
 	s, inTable := Lookup(c.Name)
 	if c.Value != Default || !inTable {
 		return c.Value
+	}
+	if s.Type == Bool {
+		return cmp.Or(s.Default, "false")
 	}
 	if !s.Type.Numeric() {
 		return s.Default

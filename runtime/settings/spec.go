@@ -1,10 +1,13 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 )
 
@@ -23,6 +26,10 @@ type Spec struct {
 	ZeroIsDefault bool
 	// Tunable says that the setting can change while the member runs. Its owner registers it with Bind or BindText.
 	Tunable bool
+	// Routine puts a tunable setting among those that sluice tune lists first.
+	Routine bool
+	// Guarded says that a change can raise an alarm or delete data. Its owner uses Setting.Guarded.
+	Guarded bool
 	// Secret keeps the value out of logs.
 	Secret bool
 	// Shared says that all members must have the same value, because the cluster's behaviour would otherwise depend on
@@ -156,9 +163,28 @@ func Bind[N ~int | ~int64](name string, get func() N, set func(N)) Setting {
 }
 
 // BindText connects a tunable text of the table to its owner. prepare validates a value and returns the function
-// that applies it.
+// that applies it. The table's Choices are checked first.
 func BindText(name string, get func() string, prepare func(string) (apply func(), err error)) Setting {
-	return String(name, mustBeTunable(name).Help, get, prepare)
+	s := mustBeTunable(name)
+	return String(name, s.Help, get, func(text string) (func(), error) {
+		if s.Choices != nil && !slices.Contains(s.Choices, text) {
+			return nil, fmt.Errorf("want one of %s", strings.Join(s.Choices, ", "))
+		}
+		return prepare(text)
+	})
+}
+
+// BindBool is BindText for a boolean.
+func BindBool(name string, get func() bool, prepare func(bool) (apply func(), err error)) Setting {
+	s := BindText(name, func() string { return strconv.FormatBool(get()) }, func(text string) (func(), error) {
+		on, err := strconv.ParseBool(text)
+		if err != nil {
+			return nil, errors.New("want true or false")
+		}
+		return prepare(on)
+	})
+	s.unit = Bool
+	return s
 }
 
 func mustBeTunable(name string) Spec {

@@ -99,7 +99,7 @@ var storageSpecs = []Spec{
 	},
 	{
 		Name: "quota-backend-bytes", Type: Bytes, Default: "2GiB", Field: "QuotaBackendBytes", ZeroIsDefault: true,
-		Shared: true,
+		Min: "-1", Max: "1024GiB", Startup: AnyValue, Tunable: true, Guarded: true, Routine: true, Shared: true,
 		Help: "Database size at which the NOSPACE alarm is raised and writes are rejected. A negative value " +
 			"disables the quota.",
 	},
@@ -130,7 +130,7 @@ var storageSpecs = []Spec{
 	},
 	{
 		Name: "auto-compaction-retention", Type: Text, Default: "0", Field: "AutoCompactionRetentionText",
-		Shared: true,
+		Tunable: true, Guarded: true, Routine: true, Shared: true,
 		Help: "History to keep: a number of revisions in revision mode, or else a duration or a number of hours. " +
 			"0 disables auto-compaction, except in quota mode.",
 	},

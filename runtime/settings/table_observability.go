@@ -26,8 +26,9 @@ var loggingSpecs = []Spec{
 		Help: "Log destinations: default (stderr), stderr, stdout, systemd/journal or file paths.",
 	},
 	{
-		Name: "log-level", Type: Text, Default: "info", Field: "LogLevel",
-		Help: "Minimum level to log: debug, info, warn, error, panic or fatal.",
+		Name: "log-level", Type: Text, Default: "info", Field: "LogLevel", Tunable: true, Routine: true,
+		Help: "Minimum level to log: debug, info, warn, error, panic or fatal. At start-up, debug also turns on " +
+			"--enable-pprof.",
 	},
 	{
 		Name: "log-format", Type: Text, Default: "json", Field: "LogFormat", Choices: []string{"json", "console"},
@@ -60,15 +61,16 @@ var loggingSpecs = []Spec{
 
 var distributedTracingSpecs = []Spec{
 	{
-		Name: "enable-distributed-tracing", Type: Bool, Field: "EnableTracing",
+		Name: "enable-distributed-tracing", Type: Bool, Field: "EnableTracing", Tunable: true, Routine: true,
 		Help: "Export traces over OTLP. The standard OTEL_* variables apply where no flag is given. " +
 			"See also the --trace-* settings.",
 	},
 	{
 		Name: "distributed-tracing-address", Type: Text, Default: "localhost:4317", Field: "TracingAddress",
-		Requires: "enable-distributed-tracing",
+		Requires: "enable-distributed-tracing", Tunable: true, Routine: true,
 		Help: "Trace collector: host:port, a URL or a gRPC target. With --trace-exporter http, the default port " +
-			"is 4318 and the default path is /v1/traces.",
+			"is 4318 and the default path is /v1/traces. A collector that sluice tune selects gets none " +
+			"of the headers or client certificates of the configured one.",
 	},
 	{
 		Name: "distributed-tracing-service-name", Type: Text, Default: "etcd", Field: "TracingServiceName",
@@ -82,7 +84,7 @@ var distributedTracingSpecs = []Spec{
 	},
 	{
 		Name: "distributed-tracing-sampling-rate", Type: PerMillion, Field: "TracingSamplesPerMillion",
-		Min: "0", Max: "1000000", Startup: AnyValue, Tunable: true,
+		Min: "0", Max: "1000000", Startup: AnyValue, Tunable: true, Routine: true,
 		Help: "Requests sampled per million, among those without a sampling decision from the client.",
 	},
 }

@@ -21,6 +21,7 @@ var operationSpecs = []Spec{
 	{Name: "audit-log", Type: Text, Help: "File, or stdout, that gets one JSON line per call."},
 	{
 		Name: "audit-level", Type: Text, Default: "admin", Choices: []string{"admin", "writes", "all"},
+		Tunable: true, Routine: true,
 		Help: "Calls to audit.",
 	},
 	{
@@ -133,10 +134,10 @@ var admissionSpecs = []Spec{
 			"With 0, it waits for that sync.",
 	},
 	{
-		Name: "flight-bytes", Type: Bytes, Default: "512KiB", Min: "1", Max: "4GiB", Tunable: true,
-		Help: "Size of this member's in-flight proposals above which new requests wait. A single request may " +
-			"exceed it. The default grows by 1MiB for every 10 ms by which an unloaded commit exceeds 10 ms, " +
-			"up to 16MiB. Any other value is a fixed limit.",
+		Name: "flight-bytes", Type: Bytes, Default: "512KiB", Min: "1", Max: "4GiB", Tunable: true, Routine: true,
+		Help: "Capacity of the pipeline: the size of this member's in-flight writes above which new ones wait. " +
+			"A single request may exceed it. The default grows by 1MiB for every 10 ms by which an unloaded " +
+			"commit exceeds 10 ms, up to 16MiB. Any other value is a fixed limit.",
 	},
 	{
 		Name: "commit-apply-gap", Type: Entries, Default: "5000", Min: "1", Max: "1099511627776", Tunable: true,
@@ -153,7 +154,7 @@ var admissionSpecs = []Spec{
 			"requests of up to 4 KiB. 0 means no limit. Under a memory limit, the default follows from that limit.",
 	},
 	{
-		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true, Shared: true,
+		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true, Routine: true, Shared: true,
 		Help: "Fair-queuing weights, and limits on writes and on the bytes read, by user or key prefix. " +
 			"The first matching rule applies. " +
 			"A prefix can also have a quota: bytes-max and keys-max, which only warn with quota=warn. Example: " +
@@ -198,7 +199,7 @@ var pipelineSpecs = []Spec{
 	},
 	{
 		Name: "mailbox-watch", Type: Messages, Default: "1024", Field: "Mailboxes.Watch",
-		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true, Routine: true,
 		Help: "Capacity of the queue of event batches and watch requests.",
 	},
 	{

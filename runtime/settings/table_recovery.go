@@ -41,7 +41,8 @@ var recoverySpecs = []Spec{
 		Help: "Time between backups.",
 	},
 	{
-		Name: "backup-keep", Type: Count, Default: "24", Min: "0", Requires: "backup-dir",
+		Name: "backup-keep", Type: Count, Default: "24", Requires: "backup-dir",
+		Min: "0", Max: countMax, Startup: AnyNonNegative, Tunable: true, Guarded: true, Routine: true,
 		Help: "Number of this member's backups to keep. 0 keeps all.",
 	},
 	{
@@ -72,7 +73,8 @@ var recoverySpecs = []Spec{
 		Help: "Time between uploads of the log. A longer one costs fewer requests, and a restore loses more.",
 	},
 	{
-		Name: "archive-keep", Type: Duration, Default: "168h", Min: "0", Requires: "archive-url", Shared: true,
+		Name: "archive-keep", Type: Duration, Default: "168h", Requires: "archive-url", Shared: true,
+		Min: "0", Max: "87600h", Startup: AnyNonNegative, Tunable: true, Guarded: true, Routine: true,
 		Help: "How far back the archive can be restored. 0 keeps everything.",
 	},
 	{

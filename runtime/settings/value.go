@@ -170,7 +170,9 @@ type Setting struct {
 	unit       Unit
 	min, max   int64 // inclusive; of numbers
 	get        func() string
-	effective  func() int64 // nil unless the member adapts the value
+	effective  func() int64              // nil unless the member adapts the value
+	note       func() string             // nil without a Value.Note
+	harm       func(value string) string // see Guarded
 	// prepare checks a value and returns how to put it in force, which may wait for a stage to take it.
 	prepare func(s string) (apply func(), err error)
 }
@@ -178,6 +180,19 @@ type Setting struct {
 // Adaptive returns a numeric setting that also reports the value to which the member has adapted it.
 func (s Setting) Adaptive(effective func() int64) Setting {
 	s.effective = effective
+	return s
+}
+
+// Noted returns a setting that also reports a Value.Note.
+func (s Setting) Noted(note func() string) Setting {
+	s.note = note
+	return s
+}
+
+// Guarded returns a setting whose changes can raise an alarm or delete data. harm gets a valid value, and says what it
+// would do, or returns "". Such a change must be confirmed, and no change of the setting can be temporary.
+func (s Setting) Guarded(harm func(value string) string) Setting {
+	s.harm = harm
 	return s
 }
 

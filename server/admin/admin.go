@@ -60,7 +60,6 @@ type Config struct {
 
 	// The remaining fields are optional.
 	Instance func() string                     // identifies this process; see Instance
-	Changed  func()                            // is called after each change
 	Cluster  func(ctx context.Context) Cluster // serves ClusterPath
 	Save     func(names []string) error        // makes the current values of these settings last across restarts
 	Forget   func(names []string) error        // removes the saved values of these settings
@@ -99,7 +98,8 @@ func Local(cfg Config) http.Handler {
 	})
 }
 
-// Remote serves the client URLs: root may change settings.
+// Remote serves the client URLs. Root may change settings, and without authentication so may a client with a verified
+// certificate.
 func Remote(cfg Config) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if browser.Foreign(r) {
@@ -118,10 +118,13 @@ func Remote(cfg Config) http.Handler {
 				return
 			}
 			by = calls.Client{User: cmp.Or(identified(), "root"), Host: r.RemoteAddr}.String()
+		} else if name, verified := caller.CertificateName(caller.WithTLS(r.Context(), r.TLS)); verified {
+			by = calls.Client{Certificate: name, Host: r.RemoteAddr}.String() // it could remove members too
 		} else if r.Method == http.MethodPut && r.URL.Path == ArchiveBasePath {
 			refuse(w, http.StatusForbidden, errBaseSocketOnly)
 			return
-		} else if r.Method == http.MethodPut || r.Method == http.MethodDelete && cfg.Forget != nil {
+		} else if r.Method == http.MethodPut || r.URL.Path == Path && r.Method == http.MethodPost ||
+			r.Method == http.MethodDelete && cfg.Forget != nil {
 			refuse(w, http.StatusForbidden, errSocketOnly)
 			return
 		}
@@ -131,8 +134,8 @@ func Remote(cfg Config) http.Handler {
 
 var (
 	errForeign    = errors.New("cross-origin requests are not allowed")
-	errSocketOnly = errors.New("authentication is disabled, so settings can only be changed over the socket: " +
-		"run sluice tune on the member's machine, with --data-dir or --cluster")
+	errSocketOnly = errors.New("authentication is disabled, so settings can only be changed over the socket, or with a " +
+		"client certificate that the member verifies: run sluice tune on the member's machine, with --data-dir or --cluster")
 	errOtherInstance = errors.New("the request was meant for another member")
 	errNoToken       = errors.New("authentication is enabled: root's token, or name and password, is required " +
 		"(with --client-cert-auth, root's certificate also works)")
@@ -180,12 +183,12 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 	switch {
 	case r.Method == http.MethodGet:
 		answer(w, http.StatusOK, Answer{Settings: hide.Settings(r.Context(), cfg.described(cfg.Registry.List()))})
-	case r.Method == http.MethodPut:
+	case r.Method == http.MethodPut, r.Method == http.MethodPost && r.URL.Path == Path:
 		cfg.change(w, r, by)
 	case r.Method == http.MethodDelete && cfg.Forget != nil:
 		cfg.forget(w, r, by)
 	default:
-		allowed := "GET, PUT"
+		allowed := "GET, PUT, POST"
 		if cfg.Forget != nil {
 			allowed += ", DELETE"
 		}
@@ -194,7 +197,8 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 	}
 }
 
-// change makes the changes before it saves them, so that a member with a full disk can still be tuned.
+// change makes the changes before it saves them, so that a member with a full disk can still be tuned. A POST only
+// checks them.
 func (cfg Config) change(w http.ResponseWriter, r *http.Request, by string) {
 	changes, err := read(http.MaxBytesReader(w, r.Body, bodyMax))
 	if err != nil {
@@ -206,20 +210,20 @@ func (cfg Config) change(w http.ResponseWriter, r *http.Request, by string) {
 		names = append(names, c.Name)
 	}
 	cfg.auditSettings(r, names)
-	changed, err := cfg.Registry.ChangeIf(expectations(r), changes, by)
+	save := slices.Contains(strings.Split(r.URL.RawQuery, "&"), SaveQuery) && cfg.Save != nil
+	request, err := conditions(r, save)
+	request.Changes, request.By = changes, by
+	var changed []settings.Value
+	if err == nil && r.Method == http.MethodPost {
+		err, save = cfg.Registry.Verify(request), false
+	} else if err == nil {
+		changed, err = cfg.Registry.Apply(request)
+	}
 	if err != nil {
 		refuse(w, http.StatusBadRequest, err)
 		return
 	}
-	if cfg.Changed != nil {
-		cfg.Changed()
-	}
-	save := slices.Contains(strings.Split(r.URL.RawQuery, "&"), SaveQuery) && cfg.Save != nil
 	if save {
-		names = nil
-		for _, v := range changed {
-			names = append(names, v.Name)
-		}
 		if err := cfg.Save(names); err != nil {
 			refuse(w, http.StatusInternalServerError, fmt.Errorf("changed, but not saved: %w", err))
 			return

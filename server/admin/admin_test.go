@@ -93,7 +93,9 @@ func TestAccess(t *testing.T) {
 		{"opaque origin", false, true, "GET", []string{"Authorization", "root.7", "Origin", "null"}, 403, 5},
 		{"own page", false, true, "PUT", []string{"Authorization", "root.7", "Origin", "http://member:2379"}, 200, 7},
 		{"preflight", false, false, "OPTIONS", []string{"Origin", "http://evil"}, 403, 5},
-		{"another method", true, false, "POST", nil, 405, 5},
+		{"another method", true, false, "PATCH", nil, 405, 5},
+		{"a check", true, false, "POST", nil, 200, 5},
+		{"a check from afar", false, false, "POST", nil, 403, 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := newBench()
@@ -106,7 +108,7 @@ func TestAccess(t *testing.T) {
 			if code != c.code || b.size != c.size {
 				t.Errorf("status %d, size %d; want %d, %d: %+v", code, b.size, c.code, c.size, a)
 			}
-			if (code == 200) != (a.Error == "") || (code == 200) != (len(a.Settings) == 1) {
+			if (code == 200) != (a.Error == "") || (code == 200 && c.method != "POST") != (len(a.Settings) == 1) {
 				t.Errorf("status %d with %+v", code, a)
 			}
 		})

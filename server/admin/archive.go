@@ -18,7 +18,7 @@ type ArchiveBase struct {
 }
 
 var errBaseSocketOnly = errors.New("authentication is disabled, so a base snapshot can only be requested over the " +
-	"socket: run the command on a member's machine, with --data-dir")
+	"socket, or with a client certificate that the member verifies: run the command on a member's machine, with --data-dir")
 
 func (cfg Config) serveArchiveBase(w http.ResponseWriter, r *http.Request, by string) {
 	if r.Method != http.MethodPut {

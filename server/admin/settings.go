@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -21,6 +22,14 @@ const (
 	NameParameter = "name"
 )
 
+// Further query parameters of a PUT to Path. A member that refuses a POST there ignores both.
+const (
+	// ForParameter is a duration, after which the member undoes the changes.
+	ForParameter = "for"
+	// ConfirmParameter, if it is true, permits changes that raise an alarm, or delete backups or history.
+	ConfirmParameter = "confirm"
+)
+
 // described returns values with what a restart would make of them.
 func (cfg Config) described(values []settings.Value) []settings.Value {
 	if cfg.Describe != nil {
@@ -29,14 +38,24 @@ func (cfg Config) described(values []settings.Value) []settings.Value {
 	return values
 }
 
-// expectations returns the values that a PUT requires.
-func expectations(r *http.Request) map[string]string {
-	expected := map[string]string{}
-	for _, pair := range r.URL.Query()[IfParameter] {
+// conditions returns the request that the query of a PUT describes, without its changes.
+func conditions(r *http.Request, save bool) (request settings.Request, err error) {
+	query := r.URL.Query()
+	request.Expected, request.Confirmed = map[string]string{}, query.Get(ConfirmParameter) == "true"
+	for _, pair := range query[IfParameter] {
 		name, value, _ := strings.Cut(pair, "=")
-		expected[name] = value
+		request.Expected[name] = value
 	}
-	return expected
+	if !query.Has(ForParameter) {
+		return request, nil
+	}
+	if request.For, err = time.ParseDuration(query.Get(ForParameter)); err != nil || request.For <= 0 {
+		return request, fmt.Errorf("for=%q is no duration such as 5m: %w", query.Get(ForParameter), settings.ErrInvalid)
+	}
+	if save {
+		return request, fmt.Errorf("a temporary change cannot be saved: %w", settings.ErrInvalid)
+	}
+	return request, nil
 }
 
 // forget removes saved values, and responds with all settings. It changes no current value.

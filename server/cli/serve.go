@@ -85,7 +85,7 @@ func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) 
 	defer cancel()
 	d, err := daemon.Listen(ctx, cfg, features.All(), log.Logger, log.Dropped)
 	if err == nil {
-		d.OwnsProcess = true
+		d.OwnsProcess, d.LogLevel = true, &log.Level
 		detectMemory(d, cfg, log.Logger)
 		defer pace(os.Environ(), newHeapLimit(d.HeapLimit(), log.Logger))()
 		err = d.Start(ctx)

@@ -158,7 +158,7 @@ type Trace struct {
 	SpansPerSecond            int               // of sampled requests
 	RingBytes                 int               // of each kind of stamp; 0: the default
 	IgnoreParent              bool              // OTEL_TRACES_SAMPLER is not parent-based
-	Environment               map[string]string // the OTEL_* variables, if tracing is enabled; they may hold secrets
+	Environment               map[string]string // the OTEL_* variables; they may hold secrets
 }
 
 // The ways to a collector.

@@ -47,7 +47,7 @@ func (c *Config) Effective(name string) (string, settings.Origin) {
 			return text, c.Origin("tune")
 		}
 	}
-	verbatim := s.Choices == nil && !s.Type.Numeric() // fromOTEL has translated the others
+	verbatim := c.EnableTracing && s.Choices == nil && !s.Type.Numeric() // fromOTEL has translated the others
 	for _, variable := range otelEquivalents[name] {
 		if text := c.Trace.Environment[variable]; text != "" && verbatim && !c.given(name) {
 			return text, settings.FromEnvironment

@@ -27,7 +27,7 @@ var otelVariables = []string{
 }
 
 // fromOTEL applies OpenTelemetry's standard environment variables to the tracing settings that were not given.
-// It does nothing unless tracing is enabled.
+// It reports nothing unless tracing is enabled.
 func (o *Outcome) fromOTEL(environ []string, c *Config) {
 	env := map[string]string{}
 	for _, entry := range environ {
@@ -37,7 +37,13 @@ func (o *Outcome) fromOTEL(environ []string, c *Config) {
 			env[name] = value
 		}
 	}
-	if !c.EnableTracing || len(env) == 0 {
+	if len(env) == 0 {
+		return
+	}
+	if !c.EnableTracing { // sluice tune may turn it on, and then needs the collector
+		trial := c.clone()
+		new(Outcome).otelProtocol(env, trial)
+		c.Trace.Environment, c.Trace.Exporter = env, trial.Trace.Exporter
 		return
 	}
 	if name := o.otelDisabledBy(env); name != "" {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.uber.org/zap"
@@ -44,6 +45,7 @@ type Outcome struct {
 	Stdout, Stderr string
 	Notices        []Notice
 	CheckOnly      bool // --check-config: report on Config instead of starting a member
+	CheckDefaults  bool // --check-config=all: that report includes the settings that have their defaults
 
 	misplaced []voidProtection // TLS keys in the file that no setting reads
 }
@@ -60,7 +62,16 @@ func Parse(in Input) Outcome {
 	c, version := Default(), false
 	fs := flagSet(c, &version)
 	addLegacyFlags(fs)
-	checkOnly := fs.Bool(checkConfigFlag, false, "")
+	var out Outcome
+	fs.BoolFunc(checkConfigFlag, "", func(value string) (err error) {
+		if out.CheckDefaults = value == "all"; out.CheckDefaults {
+			value = "true"
+		}
+		if out.CheckOnly, err = strconv.ParseBool(value); err != nil {
+			return errors.New("want true, false or all")
+		}
+		return nil
+	})
 	uses, err := parseFlags(fs, in.Args[1:])
 	if err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -71,7 +82,6 @@ func Parse(in Input) Outcome {
 	if version {
 		return Outcome{Stdout: versionText()}
 	}
-	out := Outcome{CheckOnly: *checkOnly}
 	out.warnRepeatedFlags(uses)
 	err = out.fill(in, fs, c)
 	if out.ExitCode != 0 {

@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
-	"sluice/runtime/shares"
 	"sluice/server/config/flagdoc"
 	"sluice/server/memory"
 )
@@ -54,12 +53,11 @@ func checkTune(c *Config) error {
 		switch {
 		case s.Tunable && s.Type.Numeric():
 			registry.Add(settings.Bind(s.Name, func() int64 { return c.Number(s.Name) }, func(int64) {}))
-		case s.Tunable: // admission-shares is the only tunable text
+		case s.Tunable && s.Type == settings.Bool:
+			registry.Add(settings.BindBool(s.Name, func() bool { return false }, func(bool) (func(), error) { return nil, nil }))
+		case s.Tunable:
 			registry.Add(settings.BindText(s.Name, func() string { return c.Text(s.Name) },
-				func(text string) (func(), error) {
-					_, err := shares.Parse(text)
-					return nil, err
-				}))
+				func(text string) (func(), error) { return nil, c.CheckTunable(s.Name, text) }))
 		}
 	}
 	if err := registry.Check(changes); err != nil {

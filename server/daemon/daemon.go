@@ -6,7 +6,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -38,8 +37,6 @@ import (
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
 	"sluice/tracing/metrics"
-	"sluice/tracing/otlp"
-	"sluice/tracing/traceloss"
 	"sluice/tracing/tracer"
 )
 
@@ -55,6 +52,8 @@ type Daemon struct {
 	OwnsProcess bool
 	// SpanExporter, if set before Start, receives the spans instead of a collector. Tracing must be enabled.
 	SpanExporter sdktrace.SpanExporter
+	// LogLevel, if set before Start, is the logger's level, which is then tunable.
+	LogLevel *zap.AtomicLevel
 
 	// Set by Listen and Start.
 	cfg            *config.Config
@@ -62,7 +61,7 @@ type Daemon struct {
 	log            *zap.Logger
 	metrics        *metrics.Metrics
 	tracer         *tracer.Tracer
-	exporter       *otlp.Exporter // nil: traces are not exported
+	export         *traceExport
 	member         *member.Member
 	clients        *rpc.Server
 	local          *grpc.ClientConn // from the JSON gateway to the gRPC services
@@ -86,8 +85,7 @@ type Daemon struct {
 	clientConnState func(net.Conn, http.ConnState)
 
 	logDropped func() uint64
-	traceLoss  *traceloss.Window // nil unless tracing is enabled
-	conditions condition.Set     // of the daemon and its member
+	conditions condition.Set // of the daemon and its member
 	loads      *loads.Tracker
 	events     *event.Log
 
@@ -168,6 +166,11 @@ func (d *Daemon) open(ctx context.Context) error {
 	if err := d.buildServices(ctx); err != nil {
 		return err
 	}
+	// These values precede the first entry and the first backup, which a quota or a retention from a flag could harm.
+	if err := d.settings.Begin(d.tuned()); err != nil {
+		return fmt.Errorf("--tune: %w", err)
+	}
+	d.restoreSaved()
 	return d.listenAdmin(ctx)
 }
 
@@ -197,10 +200,6 @@ func (d *Daemon) Start(ctx context.Context) error {
 	d.runTracer(ctx)
 	d.serveWhileJoining()
 	d.member.Start(ctx)
-	if err := d.settings.Begin(d.tuned()); err != nil {
-		return errors.Join(fmt.Errorf("--tune: %w", err), d.Stop(0))
-	}
-	d.restoreSaved()
 	d.servePeersAndMetrics()
 	d.serveAdmin(d.host.Audit.HTTP(admin.CheckDataDir(d.cfg.DataDir, d.whileJoining(admin.Local(d.adminRoutes)))))
 	d.startClients(ctx)
@@ -263,6 +262,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 	if d.admin != nil {
 		d.admin.stop()
 	}
+	d.settings.Close()
 	if d.local != nil {
 		_ = d.local.Close()
 	}

@@ -92,8 +92,8 @@ type Built struct {
 	Transport *peer.Transport
 	Settings  *settings.Registry
 	Tracer    *tracer.Tracer
-	TraceLoss *traceloss.Window // nil unless tracing is enabled
-	Ceilings  map[string]int64  // the largest values of settings that fit the memory limit
+	TraceLoss func() *traceloss.Window // returns nil while tracing is off
+	Ceilings  map[string]int64         // the largest values of settings that fit the memory limit
 
 	// CheckCaller returns nil for root and for the roles of the request's route. Without a token, it goes by the
 	// certificate.
@@ -129,7 +129,7 @@ func (d *Daemon) attachFeatures() error {
 func (d *Daemon) serveFeatures(pages *web.Config) {
 	d.host.Built = &Built{
 		Member: d.member, Services: d.clients, Transport: d.transport, Settings: d.settings, Tracer: d.tracer,
-		TraceLoss: d.traceLoss, Ceilings: d.memory.Ceilings, CheckCaller: d.checkCaller,
+		TraceLoss: d.export.loss, Ceilings: d.memory.Ceilings, CheckCaller: d.checkCaller,
 		Alarms: memberAdapter{d.member}.alarmMembers, Credentials: d.credentials.States, Memory: d.memoryUsage,
 		PeerURLMismatch: d.peerURLMismatch, Process: d.process, SharedSettings: d.sharedSettings,
 	}

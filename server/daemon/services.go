@@ -110,7 +110,8 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	}
 	d.clients = rpc.New(services, d.member)
 	d.reportConditions()
-	d.settings.Add(d.tunable()...)
+	d.settings.Add(slices.Concat(d.tunable(), d.export.settings())...)
+	d.settings.Observe(d.export.update)
 	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg),
 		selfcheck.Collector{Shared: d.sharedSettings, PeerURLMismatch: d.peerURLMismatch, Alarms: m.Alarms})
 	pages := web.Config{
@@ -156,7 +157,8 @@ func (d *Daemon) setStaticMetrics() {
 	x.GoVersion.WithLabelValues(goruntime.Version()).Set(1)
 	x.ServerID.WithLabelValues(id).Set(1)
 	x.Peers.Known.WithLabelValues(id, id).Set(1)
-	x.QuotaBytes.Set(float64(d.cfg.QuotaBackendBytes))
+	_, _, quota := d.member.DBSize()
+	x.QuotaBytes.Set(float64(quota))
 	for _, g := range d.cfg.FeatureGates.All() {
 		x.FeatureEnabled.WithLabelValues(g.Name, g.Stage).Set(meter.Bool(g.Enabled))
 	}

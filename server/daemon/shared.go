@@ -32,14 +32,19 @@ func (d *Daemon) hasEffect(s settings.Spec) bool {
 // checksum, so it must not change.
 func (d *Daemon) canonical(s settings.Spec) string {
 	value, _ := d.cfg.Effective(s.Name)
+	if current, tunable := d.settings.Get(s.Name); tunable {
+		value = current
+	}
 	switch {
-	case s.Tunable:
-		value, _ = d.settings.Get(s.Name)
 	case s.Name == "archive-url":
 		value = strings.TrimRight(value, "/")
 	case s.Name == "auto-compaction-retention":
-		value = strconv.FormatInt(int64(max(d.cfg.AutoCompactionRetention, 0)), 10)
-	case s.Name == "quota-backend-bytes" && d.cfg.QuotaBackendBytes < 0:
+		retention := max(d.cfg.AutoCompactionRetention, 0)
+		if value != d.cfg.AutoCompactionRetentionText {
+			retention, _ = d.cfg.ParseRetention(value) // the registry has checked it
+		}
+		value = strconv.FormatInt(int64(retention), 10)
+	case s.Name == "quota-backend-bytes" && strings.HasPrefix(value, "-"):
 		value = ""
 	}
 	return value

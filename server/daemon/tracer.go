@@ -1,9 +1,7 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"math"
 	"net"
@@ -12,18 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/go-logr/logr"
-	"go.opentelemetry.io/otel"
-	"go.uber.org/zap"
-
 	"sluice/internal/calls"
 	"sluice/runtime/address"
 	"sluice/runtime/settings"
 	"sluice/server/config"
-	"sluice/server/conn/tlsconfig"
-	"sluice/server/memory"
 	"sluice/tracing/otlp"
-	"sluice/tracing/traceloss"
 	"sluice/tracing/tracer"
 )
 
@@ -34,8 +25,8 @@ const (
 	trailsMax = 16
 )
 
-// buildTracer creates the tracer and, if tracing is enabled, the exporter. Both are idle until runTracer.
-func (d *Daemon) buildTracer() (err error) {
+// buildTracer creates the tracer and its export. Both are idle until runTracer.
+func (d *Daemon) buildTracer() error {
 	c := d.cfg
 	options := tracer.Config{
 		Name: c.Name, Slow: c.Trace.Slow, Queued: c.Trace.Queued, Samples: c.TracingSamplesPerMillion,
@@ -47,25 +38,16 @@ func (d *Daemon) buildTracer() (err error) {
 		options.Address = u.Hostname()
 		options.Port, _ = strconv.ParseInt(u.Port(), 10, 32) // a unix socket has no port
 	}
+	d.export = newTraceExport(d)
 	if c.EnableTracing {
-		if d.exporter, err = d.newExporter(); err != nil {
+		if _, err := d.export.newExporter(); err != nil {
 			return fmt.Errorf("set up distributed tracing: %w", err)
 		}
-		options.Buffer, options.QueueBytes = d.exporter.Buffer(), d.memory.Bytes(memory.Tracing)
-		options.QueueSpans = givenQueueSpans(c)
-		options.Mailbox = int(options.QueueBytes >> 10) // every part is charged more, so QueueBytes is reached first
-		d.traceLoss = &traceloss.Window{Metrics: d.metrics.Trace, QueueSpans: options.QueueBytes / queueBytesPerSpan}
-		d.metrics.AddMailbox(d.exporter.Mailbox())
-		address, secure := d.exporter.Collector()
-		exporter := c.Trace.Exporter
-		if d.SpanExporter != nil {
-			address, secure, exporter = "", false, fmt.Sprintf("%T", d.SpanExporter)
-		}
-		d.log.Info("distributed tracing setup enabled", zap.String("address", address),
-			zap.String("exporter", exporter), zap.Bool("tls", secure),
-			zap.Int("samples-per-million", c.TracingSamplesPerMillion))
 	}
+	options.Buffer, options.QueueBytes, options.QueueSpans = &d.export.spans, d.memory.TracingBytes(), givenQueueSpans(c)
+	options.Mailbox = int(options.QueueBytes >> 10) // every part is charged more, so QueueBytes is reached first
 	d.tracer = tracer.NewTracer(options)
+	d.tracer.SetExporting(false)
 	d.metrics.AddMailbox(d.tracer.Mailbox())
 	return nil
 }
@@ -78,46 +60,22 @@ func givenQueueSpans(c *config.Config) int64 {
 	return min(int64(c.Trace.SpanQueue), math.MaxInt32)
 }
 
-func (d *Daemon) newExporter() (*otlp.Exporter, error) {
+// exporterConfig returns the configured collector, without its TLS.
+func (d *Daemon) exporterConfig() otlp.Config {
 	c := d.cfg
-	if len(c.Trace.Environment) > 0 { // never in an embedded member
-		// OpenTelemetry's clients parse the variables again, and would print a malformed header with its secret.
-		otel.SetLogger(logr.Discard())
-	}
-	var secure *tls.Config
-	if c.Trace.TLS {
-		current, err := d.collectorTLS(otlp.TLSFiles{})
-		if err != nil {
-			return nil, err
-		}
-		secure = current()
-	}
 	given := func(setting, value string) string {
 		if c.Origins[setting] == "" {
 			return "" // the environment may set it
 		}
 		return value
 	}
-	return otlp.New(otlp.Config{
+	return otlp.Config{
 		HTTP: c.Trace.Exporter == config.ExporterHTTP, Address: given("distributed-tracing-address", c.TracingAddress),
-		TLS: secure, Headers: c.Trace.Headers, Getenv: func(name string) string { return c.Trace.Environment[name] },
+		Headers: c.Trace.Headers, Getenv: func(name string) string { return c.Trace.Environment[name] },
 		Service: given("distributed-tracing-service-name", c.TracingServiceName), Instance: c.TracingInstanceID,
-		Defaults: defaultResource(c), Version: config.Own, FollowTLS: d.collectorTLS,
+		Defaults: defaultResource(c), Version: config.Own,
 		SpanExporter: d.SpanExporter, Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
-	})
-}
-
-// collectorTLS follows the TLS files of the exporter: those of the flags, and those that the environment adds.
-func (d *Daemon) collectorTLS(env otlp.TLSFiles) (current func() *tls.Config, err error) {
-	t := &d.cfg.Trace
-	dialer, err := d.credentials.Dialer(tlsconfig.Options{
-		CertFile: cmp.Or(env.Cert, t.CertFile), KeyFile: cmp.Or(env.Key, t.KeyFile),
-		TrustedCAFile: cmp.Or(env.CA, t.CAFile),
-	}, false)
-	if err != nil {
-		return nil, err
 	}
-	return dialer.Config, nil
 }
 
 // defaultResource returns the attributes that describe this member in traces.
@@ -162,19 +120,12 @@ func jaegerURL(c *config.Config) string {
 	return u.String()
 }
 
-// runTracer runs the tracer and the exporter until the tracer is closed.
+// runTracer runs the tracer and the export until the tracer is closed.
 func (d *Daemon) runTracer(ctx context.Context) {
+	d.export.start(func(e *otlp.Exporter) { _ = e.Run(ctx) }) // it ends only when it is closed
 	d.tasks.Go(func() {
 		_ = d.tracer.Run(ctx) // returns only when closed
-		d.exporter.Close()
+		d.export.stop()
 	})
 	d.tasks.Go(func() { d.tracer.Feel(ctx) })
-	if d.exporter != nil {
-		stopped := make(chan struct{})
-		d.tasks.Go(func() { d.traceLoss.Run(stopped) })
-		d.tasks.Go(func() {
-			defer close(stopped)
-			_ = d.exporter.Run(ctx)
-		})
-	}
 }

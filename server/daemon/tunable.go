@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"path/filepath"
 	"time"
@@ -19,7 +20,7 @@ func (d *Daemon) tuned() []settings.Change {
 	return append(d.cfg.StartupChanges(), derivedChanges(&d.memory)...)
 }
 
-// restoreSaved applies the values of sluice tune --save. It must run before anything is served.
+// restoreSaved applies the values of sluice tune --save. It must run before the member starts.
 func (d *Daemon) restoreSaved() {
 	d.saved = savedsettings.Restore(d.cfg.DataDir, d.settings, d.log)
 	if err := d.saved.Unusable(); err != nil {
@@ -51,7 +52,41 @@ func (d *Daemon) tunable() []settings.Setting {
 			func() int { _, _, samples, _ := t.Settings(); return samples }, t.SetSamples),
 		settings.Bind("trace-spans-per-second",
 			func() int { _, _, _, spans := t.Settings(); return spans }, t.SetSpansPerSecond),
+		d.logLevelSetting(), d.retentionSetting(),
 	}
+}
+
+// logLevelSetting changes only what is logged. Unlike the flag, it opens no endpoint for profiles.
+func (d *Daemon) logLevelSetting() settings.Setting {
+	const name = "log-level"
+	current := d.cfg.LogLevel
+	return settings.BindText(name, func() string { return current }, func(text string) (func(), error) {
+		if d.LogLevel == nil {
+			return nil, errors.New("the program that embeds this member controls its log")
+		}
+		return func() {
+			_ = d.LogLevel.UnmarshalText([]byte(text)) // it has been checked
+			current = d.LogLevel.String()
+		}, d.cfg.CheckTunable(name, text)
+	})
+}
+
+// retentionSetting binds the retention of automatic compactions, whose spelling depends on their mode.
+func (d *Daemon) retentionSetting() settings.Setting {
+	current := d.cfg.AutoCompactionRetentionText
+	return settings.BindText("auto-compaction-retention", func() string { return current },
+		func(text string) (func(), error) {
+			retention, err := d.cfg.ParseRetention(text)
+			return func() {
+				d.member.SetCompactRetention(retention)
+				current = text
+			}, err
+		}).Guarded(func(text string) string {
+		if retention, _ := d.cfg.ParseRetention(text); d.member.DeletesHistory(retention) {
+			return "lets compactions delete history that is kept now"
+		}
+		return ""
+	})
 }
 
 func (d *Daemon) adminConfig() admin.Config {
@@ -70,18 +105,30 @@ func (d *Daemon) adminConfig() admin.Config {
 
 // settingWarning says why a value has no effect, or returns "".
 func (d *Daemon) settingWarning(name, value string) string {
-	if name == "distributed-tracing-sampling-rate" && value != "0" && d.exporter == nil {
-		return "tracing is off; restart the member with --enable-distributed-tracing"
-	}
-	if name == "admission-shares" {
+	tracing, failure := d.export.state()
+	spec, _ := settings.Lookup(name)
+	switch requires := spec.Requires; {
+	case name == "enable-distributed-tracing" && failure != nil:
+		return "tracing could not be set up: " + failure.Error()
+	case name == "distributed-tracing-sampling-rate" && value != "0" && !tracing.on:
+		return "tracing is off; set enable-distributed-tracing=true"
+	case name == "admission-shares":
 		rules, _ := shares.Parse(value) // the registry has checked it
 		return shares.Warning(rules)
+	case requires != "" && requires != "enable-distributed-tracing" && d.cfg.Text(requires) == "" &&
+		value != d.cfg.Text(name):
+		return "this member has no --" + requires
 	}
 	return ""
 }
 
 func (d *Daemon) process() report.Process {
-	p := report.Process{DataDir: d.cfg.DataDir, Tracing: d.exporter != nil, Jaeger: jaegerURL(d.cfg)}
+	p := report.Process{DataDir: d.cfg.DataDir}
+	if to, failure := d.export.state(); to.on && failure == nil {
+		if p.Tracing = true; to.address == d.export.configured {
+			p.Jaeger = jaegerURL(d.cfg)
+		}
+	}
 	if dir, err := filepath.Abs(p.DataDir); err == nil {
 		p.DataDir = dir
 	}

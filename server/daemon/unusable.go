@@ -43,7 +43,7 @@ func checkExporter(c *config.Config) error {
 	}
 	trial := &Daemon{cfg: c, log: zap.NewNop(), metrics: metrics.New(false)}
 	defer trial.credentials.Stop()
-	_, err := trial.newExporter() // it is idle until it runs
+	_, err := newTraceExport(trial).newExporter() // it is idle until it runs
 	return err
 }
 

@@ -32,18 +32,19 @@ type Streams struct{ Stdout, Stderr io.Writer }
 // Log is a logger with its outputs.
 type Log struct {
 	*zap.Logger
+	Level   zap.AtomicLevel // of all outputs
 	writers []*logwriter.Writer
 	files   []io.Closer
 }
 
 // New opens the outputs of c. Its errors are errors of the settings: "failed to verify flags".
 func New(c *config.Config, std Streams) (*Log, error) {
-	level, err := zapcore.ParseLevel(c.LogLevel)
+	level, err := zap.ParseAtomicLevel(c.LogLevel)
 	if err != nil {
 		return nil, fmt.Errorf("parse log level: %w", err)
 	}
 	encoder := newEncoder(c.LogFormat)
-	l := &Log{Logger: zap.NewNop()}
+	l := &Log{Logger: zap.NewNop(), Level: level}
 	if slices.Contains(c.LogOutputs, os.DevNull) { // anywhere in the list: as etcd, nothing is logged
 		return l, nil
 	}

@@ -1,6 +1,9 @@
 package memory
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Tracing owns the export queue, and as much again for the ring buffers of timestamps.
 const Tracing = "tracing"
@@ -23,4 +26,15 @@ func (p *Plan) AddTracing(queueBytes int64) {
 		}
 	}
 	p.Shares = append(p.Shares, share)
+}
+
+// TracingBytes returns the size of the export queue. If tracing is off at the start, no memory is set aside for it, so
+// a member that turns it on later takes half the usual size from the heap's margin.
+func (p *Plan) TracingBytes() int64 {
+	if slices.ContainsFunc(p.Shares, func(s Share) bool { return s.Owner == Tracing }) {
+		return p.Bytes(Tracing)
+	}
+	trial := Plan{Limit: p.Limit}
+	trial.AddTracing(0)
+	return trial.Bytes(Tracing) / 2
 }

@@ -133,12 +133,12 @@ func (s *Stage) load() error {
 // Rule: contract/disk-and-peer.md section 5.1.
 func loadCore(cfg Config, r backend.Reader, w backend.Writer, index, term uint64) (*core, *mvcc.Store, error) {
 	c := &core{
-		local: cfg.LocalID, server: cfg.ServerVersion, leaderTerm: cfg.LeaderTerm, quota: cfg.QuotaBytes, long: func() {},
+		local: cfg.LocalID, server: cfg.ServerVersion, leaderTerm: cfg.LeaderTerm, quota: cfg.Backend.Quota, long: func() {},
 		index: index, term: term,
 	}
 	c.size = func() int64 {
 		total, inUse := cfg.Backend.Size()
-		return CountedSize(total, inUse, cfg.QuotaBytes, cfg.Defragments)
+		return CountedSize(total, inUse, c.quota(), cfg.Defragments)
 	}
 	var err error
 	if c.storage, err = loadStorage(r, w); err != nil {

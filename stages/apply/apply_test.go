@@ -516,7 +516,7 @@ func TestCancel(t *testing.T) {
 
 // TestNoSpaceIsAskedFor: the alarm is asked for with every write above the quota until it is there.
 func TestNoSpaceIsAskedFor(t *testing.T) {
-	m := start(t, t.TempDir(), func(c *Config) { c.QuotaBytes = 1 })
+	m := start(t, t.TempDir(), func(c *Config) { c.Backend.SetQuota(1) })
 	defer m.stop()
 	if !m.stage.OverQuota(1) || m.stage.OverQuota(0) {
 		t.Error("OverQuota is wrong")

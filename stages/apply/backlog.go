@@ -73,7 +73,7 @@ func (s *Stage) noteMissed(batches []Message, first uint64, applied *tracing.Sta
 	}
 	total, inUse := s.cfg.Backend.Size()
 	allowed, bursts := total/backlogShare, false
-	if quota := s.cfg.QuotaBytes; quota > 0 {
+	if quota := s.cfg.Backend.Quota(); quota > 0 {
 		allowed = min(allowed, max(quota-total, 0)/4)
 		bursts = burstBytes > max((quota-inUse)/burstShare, backlogBytesMin) && s.cfg.LeaderTerm() == 0
 	}
@@ -87,7 +87,8 @@ func (s *Stage) awaitsCompaction() bool {
 		return false
 	}
 	total, _ := s.cfg.Backend.Size()
-	tight := s.cfg.QuotaBytes > 0 && s.cfg.QuotaBytes-total < queuedBytesMax
+	quota := s.cfg.Backend.Quota()
+	tight := quota > 0 && quota-total < queuedBytesMax
 	select {
 	case <-s.cfg.Stopping:
 		return tight

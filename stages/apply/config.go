@@ -88,7 +88,6 @@ type Config struct {
 	LearnersMax     int           // --max-learners, inclusive
 	BcryptCost      int           // --bcrypt-cost, for entries with a plaintext password; 0: 10
 	LeaseTTLMin     int64         // seconds; no lease is granted a shorter one
-	QuotaBytes      int64         // of the backend; 0 or less: none
 	Defragments     bool          // the member does so by itself; see CountedSize
 	WarningDuration time.Duration // an entry that took longer is logged; 0: 100 ms
 

@@ -52,7 +52,7 @@ type core struct {
 	awaited    func(id uint64) bool
 	size       func() int64 // of the backend as of its last commit
 	long       func()       // called before an entry that may take long
-	quota      int64        // 0 or less: none
+	quota      func() int64 // 0 or less: none
 
 	index, term uint64 // of the last applied entry
 	ledTerm     uint64 // of the last first entry of a term
@@ -308,4 +308,7 @@ func (c *core) afterQuota(over bool, err error, o *outcome) error {
 	return err
 }
 
-func (c *core) overQuota(cost int64) bool { return c.quota > 0 && cost > 0 && c.size()+cost >= c.quota }
+func (c *core) overQuota(cost int64) bool {
+	quota := c.quota()
+	return quota > 0 && cost > 0 && c.size()+cost >= quota
+}

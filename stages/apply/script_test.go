@@ -64,6 +64,7 @@ func (b *bench) load(t testing.TB) {
 		t.Fatal(err)
 	}
 	b.core.size = func() int64 { return b.size }
+	b.core.quota = func() int64 { return 0 }
 	b.core.storage.raise(b.core.members.Table().ClusterVersion(), b.term)
 	b.store.Publish(b.disk)
 }
@@ -191,7 +192,7 @@ func (b *bench) command(t *testing.T, cmd string) string {
 	case "size":
 		b.size = int64(number(rest))
 	case "quota":
-		b.core.quota = int64(number(rest))
+		b.core.quota = func() int64 { return int64(number(rest)) }
 	case "who":
 		name, rev, _ := strings.Cut(rest, " ")
 		b.who = auth.Identity{User: name}

@@ -52,6 +52,15 @@ type Window struct {
 	past [steps + 1]reading // the oldest first
 }
 
+// NewWindow returns a window that begins now.
+func NewWindow(m *metrics.TraceMetrics, queueSpans int64) *Window {
+	w := &Window{Metrics: m, QueueSpans: queueSpans}
+	for i := range w.past {
+		w.past[i] = w.read()
+	}
+	return w
+}
+
 // Run moves the window until done is closed.
 func (w *Window) Run(done <-chan struct{}) {
 	ticker := periodic.NewTicker(step)

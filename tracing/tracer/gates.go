@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"sluice/internal/gates"
 	"sluice/tracing"
@@ -62,8 +63,17 @@ func (t *Tracer) GateObserver(local *Home, gate string) func(closed bool) {
 	local.gates = append(local.gates, l)
 	if gate == gates.SealedBuffers {
 		local.database = l
+		return func(closed bool) { l.record(closed, tracing.Clock()) }
 	}
-	return func(closed bool) { l.record(closed, tracing.Clock()) }
+	var recorded atomic.Bool // the latest closing, whose end must then be recorded too
+	return func(closed bool) {
+		if closed {
+			recorded.Store(t.exporting.Load())
+		}
+		if recorded.Load() {
+			l.record(closed, tracing.Clock())
+		}
+	}
 }
 
 func (l *gateLog) record(closed bool, now int64) {

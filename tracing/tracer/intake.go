@@ -70,7 +70,7 @@ func (t *Tracer) Finish(trip *tracing.Trip) {
 	r := t.requests.Get().(*request)
 	r.trip, r.why = *trip, why
 	r.trip.Asker = nil
-	if trip.Asker != nil && t.buffer != nil {
+	if trip.Asker != nil && t.exporting.Load() {
 		r.op = trip.Asker.Operation()
 	}
 	if trip.Phases != nil {
@@ -79,10 +79,7 @@ func (t *Tracer) Finish(trip *tracing.Trip) {
 	if why != keepSampled {
 		now := tracing.Clock()
 		r = t.outliers.Offer(r, r.failed(), t.rank(trip, now), now)
-		select {
-		case t.offered <- struct{}{}:
-		default:
-		}
+		t.wake()
 	}
 	if r == nil {
 		return
@@ -98,7 +95,7 @@ func (t *Tracer) why(trip *tracing.Trip) keep {
 	switch {
 	case slow > 0 && !trip.Waits && trip.Ended-trip.Arrived > slow:
 		return keepSlow
-	case t.buffer == nil:
+	case !t.exporting.Load():
 		return keepNot
 	case trip.Failed():
 		return keepFailed
@@ -127,15 +124,15 @@ func (t *Tracer) countShed(c *tracing.Context) {
 func (t *Tracer) admitOrdinary(r *request) (_ pendingPart, ok bool) {
 	if r.why == keepSlow {
 		t.counters.unexamined(time.Duration(r.trip.Ended - r.trip.Arrived))
-		if t.budget != nil {
+		if t.budget.Applies() {
 			t.skipped.add(r)
 		}
 	}
 	switch c := &r.trip.Context; {
 	case c.Shed != dropNone:
 		t.countShed(c)
-	case !c.Sampled || t.buffer == nil:
-		t.counters.droppedPart(dropRate, t.buffer != nil)
+	case !c.Sampled || !t.exporting.Load():
+		t.counters.droppedPart(dropRate, t.exporting.Load())
 	case t.admits(sampling.Started, c):
 		r.export = true
 		return t.partOf(r), true
@@ -166,7 +163,7 @@ func (t *Tracer) partOf(r *request) pendingPart {
 
 // Noticed says that an entry of another member's sampled request has entered this member's log.
 func (t *Tracer) Noticed(c tracing.Context, term, index uint64) {
-	if t != nil && t.buffer != nil && c.Sampled {
+	if t != nil && t.exporting.Load() && c.Sampled {
 		if !t.admitEntry(pendingPart{context: c, why: keepNoticed, term: term, index: index}, sampling.Started) {
 			t.shedEntries[index%tracing.EntrySlots].Store(index)
 		}

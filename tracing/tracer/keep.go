@@ -165,7 +165,7 @@ func (t *Tracer) exportAsked(b *spanBuilder, q *question, story *Story) bool {
 		priority = sampling.Started
 	}
 	switch {
-	case t.buffer == nil || !story.Told():
+	case !t.exporting.Load() || !story.Told():
 		return false
 	case q.InEntry && !t.shedEntries[q.Index%tracing.EntrySlots].CompareAndSwap(q.Index, 0):
 		return true

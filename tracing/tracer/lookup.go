@@ -244,7 +244,7 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 
 func (q *peerQuery) send(ctx context.Context, l *lookup, peer uint64) error {
 	questions := make([]question, len(q.subjects))
-	query := wireQuestions{From: l.local.ID, Budgeted: l.budget != nil}
+	query := wireQuestions{From: l.local.ID, Budgeted: l.budget.Applies()}
 	for i, s := range q.subjects {
 		questions[i] = s.question
 		if query.Budgeted {

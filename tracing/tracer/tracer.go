@@ -104,14 +104,15 @@ type Tracer struct {
 	slow, queued atomic.Int64  // nanoseconds
 	bound        atomic.Uint64 // of the upper 63 bits of a trace id: below it a request is sampled
 	head         *sampling.Rate
+	exporting    atomic.Bool
 
-	budget       *budget.Budget // nil if spans are exported
+	budget       *budget.Budget // suspended while spans are exported
 	skipped      skippedCalls
 	outliers     *sampling.Outliers[request]
-	offered      chan struct{}                      // capacity 1: outliers has a new request
+	offered      chan struct{}                      // capacity 1: the worker has something to do
 	requests     sync.Pool                          // of *request
 	pendingBytes atomic.Int64                       // charged for the parts that are not yet in buffer
-	shedEntries  *[tracing.EntrySlots]atomic.Uint64 // indexes whose parts were dropped; an outlier gets a second chance
+	shedEntries  *[tracing.EntrySlots]atomic.Uint64 // indexes of dropped parts, which outliers can ask for again
 	queries      *sampling.Rate
 	records      records
 	pulse        pulse
@@ -150,12 +151,9 @@ func NewTracer(cfg Config) *Tracer {
 	if cfg.Buffer == nil && cfg.Exporter != nil {
 		t.buffer = exporterBuffer{cfg.Exporter, cfg.Metrics}
 	}
-	if t.buffer != nil {
-		t.shedEntries = new([tracing.EntrySlots]atomic.Uint64)
-	} else {
-		t.budget = budget.New(float64(goruntime.GOMAXPROCS(0)), now)
-		t.stalls.budget = t.budget
-	}
+	t.budget = budget.New(float64(goruntime.GOMAXPROCS(0)), now)
+	t.stalls.budget = t.budget
+	t.SetExporting(t.buffer != nil)
 	t.breakdown = newBreakdown(cfg.Metrics, &t.home)
 	t.SetSlow(cfg.Slow)
 	t.SetQueued(cfg.Queued)
@@ -197,6 +195,25 @@ func (t *Tracer) Settle(h Home) {
 
 // Mailbox returns the queue of requests that wait to be traced, for its metrics.
 func (t *Tracer) Mailbox() mailbox.Metered { return t.in }
+
+// SetExporting stops or resumes the export of spans. It needs a Config.Buffer or a Config.Exporter. Traces that have
+// not been built when the export stops are discarded.
+func (t *Tracer) SetExporting(on bool) {
+	if on && t.shedEntries == nil {
+		t.shedEntries = new([tracing.EntrySlots]atomic.Uint64) // read only after exporting is seen to be true
+	}
+	t.budget.Suspend(on)
+	t.exporting.Store(on)
+	t.wake()
+}
+
+// wake ends the worker's sleep.
+func (t *Tracer) wake() {
+	select {
+	case t.offered <- struct{}{}:
+	default:
+	}
+}
 
 // SetSlow sets the time above which a request is slow; 0: none is.
 func (t *Tracer) SetSlow(d time.Duration) { t.slow.Store(int64(max(d, 0))) }
@@ -257,13 +274,13 @@ func (t *Tracer) Follow(parent tracing.Context) tracing.Context {
 		if t.cfg.IgnoreParent {
 			c.Sampled, priority = binary.BigEndian.Uint64(c.Trace[8:])>>1 < bound, sampling.Ratio
 		}
-		if c.Sampled = c.Sampled && t.buffer != nil; c.Sampled {
+		if c.Sampled = c.Sampled && t.exporting.Load(); c.Sampled {
 			c.Shed = t.limitReached(priority)
 			c.Sampled = c.Shed == dropNone
 		}
 		return c
 	}
-	if bound == 0 || t.buffer == nil {
+	if bound == 0 || !t.exporting.Load() {
 		return tracing.Context{}
 	}
 	low := rand.Uint64()

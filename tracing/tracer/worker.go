@@ -83,7 +83,7 @@ func (t *Tracer) Run(ctx context.Context) error {
 
 // sleepWhileIdle spares a member without tracing all ticks until its next slow request.
 func (w *worker) sleepWhileIdle(ctx context.Context, ticker *periodic.Ticker) {
-	if w.buffer != nil || len(w.pending) > 0 || w.lookingUp || !w.outliers.Empty() {
+	if w.exporting.Load() || len(w.pending) > 0 || w.lookingUp || !w.outliers.Empty() {
 		return
 	}
 	select {
@@ -96,7 +96,7 @@ func (w *worker) sleepWhileIdle(ctx context.Context, ticker *periodic.Ticker) {
 
 func (w *worker) tick() {
 	w.ticks = [2]int64{tracing.Clock(), w.ticks[0]}
-	if local := w.home.Load(); local != nil && w.buffer != nil {
+	if local := w.home.Load(); local != nil && w.exporting.Load() {
 		w.watched = [3]int64{int64(local.Trails.Watch.Newest().Last), w.watched[0], w.watched[1]}
 	}
 }
@@ -115,7 +115,7 @@ func (w *worker) selectOutliers() {
 	slices.SortStableFunc(selected, func(a, b *request) int { return cmp.Compare(a.trip.Ended, b.trip.Ended) })
 	for _, r := range selected {
 		r.outlier = true
-		if c := &r.trip.Context; w.buffer != nil {
+		if c := &r.trip.Context; w.exporting.Load() {
 			r.export = w.admits(sampling.Outlier, c)
 			if !r.export {
 				w.counters.droppedPart(dropQueue, true)
@@ -157,6 +157,8 @@ func (w *worker) pass(ctx context.Context) {
 			}
 		case p.request != nil && !p.request.export:
 			w.counters.kept[p.why].Inc()
+			w.release(p)
+		case !w.exporting.Load():
 			w.release(p)
 		case !w.finished(p), w.needsLeader(p) && (w.lookingUp || !w.settled(p)):
 			kept = append(kept, *p)

@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"filippo.io/age"
@@ -98,6 +99,7 @@ type Stage struct {
 	running   sync.WaitGroup
 
 	results chan func(now time.Time) // from the jobs, to run on Run's goroutine
+	keep    atomic.Int64             // SetKeep writes it, and Run passes it to the core
 }
 
 // New returns a stage. It must be called before apply runs.
@@ -107,6 +109,7 @@ func New(env worker.Env, cfg Config, log Log) *Stage {
 		id: env.ID, keep: cfg.Keep, interval: cfg.Interval, election: env.Election,
 		keys: cfg.Keys, mayBePlain: cfg.MayBePlain,
 	}
+	s.SetKeep(cfg.Keep)
 	s.load(log)
 	now := time.Now()
 	s.core.clock.read(now, cfg.Wall(now))
@@ -114,6 +117,9 @@ func New(env worker.Env, cfg Config, log Log) *Stage {
 	s.publish(now)
 	return s
 }
+
+// SetKeep changes Config.Keep. Any goroutine may call it.
+func (s *Stage) SetKeep(d time.Duration) { s.keep.Store(int64(d)) }
 
 // Mailbox returns the stage's mailbox.
 func (s *Stage) Mailbox() mailbox.Metered { return s.cfg.Feed.box }
@@ -145,6 +151,7 @@ func (s *Stage) Run(ctx context.Context) error {
 	in, ready := s.cfg.Feed.box.Receiver(), s.cfg.Ready
 	var deadline <-chan time.Time // set once the mailbox is closed
 	for wake := in.Ready(); ; {
+		s.core.keep = time.Duration(s.keep.Load())
 		var result func(time.Time)
 		select {
 		case <-wake:

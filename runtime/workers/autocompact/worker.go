@@ -26,7 +26,7 @@ const (
 
 // Config connects a Worker to its member.
 type Config struct {
-	Retention time.Duration
+	Retention func() time.Duration
 	Store     *apply.Stage
 	Size      func() (total, inUse, quota int64)
 	// Role says whether the member is an unfenced voter, which would raise NOSPACE, and whether it leads.
@@ -62,7 +62,7 @@ func isNoSpace(a *pb.AlarmMember) bool { return a.Alarm == pb.AlarmType_NOSPACE 
 func Run(ctx context.Context, env worker.Env, cfg Config) error {
 	work, cancel := worker.UntilStop(ctx, env)
 	defer cancel()
-	c, started := core{retention: cfg.Retention}, time.Now()
+	c, started := core{}, time.Now()
 	var restUntil, dueAt, warnedAt, compactedAt time.Time
 	return worker.Every(ctx, env, interval, func(context.Context) error {
 		if !compactedAt.IsZero() && time.Since(compactedAt) >= noticeFor {
@@ -72,6 +72,7 @@ func Run(ctx context.Context, env worker.Env, cfg Config) error {
 		}
 		r := reading{revision: cfg.Store.Revision(), noSpace: slices.ContainsFunc(cfg.Store.Tables().Alarms, isNoSpace)}
 		r.total, r.inUse, r.quota = cfg.Size()
+		c.retention = cfg.Retention()
 		now := time.Now() // after the revision, so that it never seems older than it is
 		r.running = now.Sub(started)
 		counts, leads := cfg.Role()
@@ -89,7 +90,7 @@ func Run(ctx context.Context, env worker.Env, cfg Config) error {
 			if limit == "retention" && now.Sub(warnedAt) >= warnInterval {
 				warnedAt = now
 				log.Warn("the quota is near, but --auto-compaction-retention forbids a compaction",
-					zap.Duration("retention", cfg.Retention))
+					zap.Duration("retention", c.retention))
 			}
 		case !leads && now.Sub(dueAt) > 2*followerDelay:
 			dueAt, restUntil = time.Now(), time.Now().Add(followerDelay)

@@ -77,9 +77,8 @@ type Worker struct {
 
 // New returns the Worker of the member env.
 func New(env worker.Env, cfg Config) *Worker {
-	_, _, quota := cfg.Member.DBSize()
 	return &Worker{env: env, cfg: cfg, core: core{
-		id: env.ID, quota: quota, nearQuota: cfg.NearQuota, onlyNearQuota: cfg.OnlyNearQuota,
+		id: env.ID, nearQuota: cfg.NearQuota, onlyNearQuota: cfg.OnlyNearQuota,
 	}}
 }
 
@@ -105,6 +104,7 @@ func (w *Worker) CheckCopy(bytes int64) error {
 }
 
 func (w *Worker) review(ctx context.Context) {
+	_, _, w.core.quota = w.cfg.Member.DBSize()
 	v := w.view(w.cachedStatus)
 	p := w.core.step(time.Now(), v)
 	if !w.cfg.OnlyNearQuota {

@@ -48,7 +48,7 @@ func (a Alarms) Run(ctx context.Context, env worker.Env, noSpace <-chan struct{}
 
 // RaiseNoSpace activates this member's NOSPACE alarm, unless it is active, and waits until it is applied.
 func (a Alarms) RaiseNoSpace(ctx context.Context) error {
-	if a.active(a.Member.MemberID(), pb.AlarmType_NOSPACE) {
+	if a.NoSpaceActive() {
 		return nil
 	}
 	total, _, quota := a.Member.DBSize()
@@ -56,6 +56,9 @@ func (a Alarms) RaiseNoSpace(ctx context.Context) error {
 		zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total), a.Largest())
 	return a.activateNoSpace(ctx, a.Member.MemberID())
 }
+
+// NoSpaceActive reports whether this member's NOSPACE alarm is active.
+func (a Alarms) NoSpaceActive() bool { return a.active(a.Member.MemberID(), pb.AlarmType_NOSPACE) }
 
 // VolumeAlarmActive reports whether the NOSPACE alarm for full volumes is active.
 func (a Alarms) VolumeAlarmActive() bool { return a.active(VolumeAlarmID, pb.AlarmType_NOSPACE) }

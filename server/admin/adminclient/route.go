@@ -59,6 +59,14 @@ func (r *Route) Host() string {
 	return host
 }
 
+// Refusal is a member's own error, with its HTTP status.
+type Refusal struct {
+	Status int
+	Text   string
+}
+
+func (r Refusal) Error() string { return r.Text }
+
 // Send makes one request and decodes the response. It follows no redirect, so credentials go nowhere else.
 func Send[T any](ctx context.Context, r *Route, method, path string, body []byte) (*T, error) {
 	req, err := r.request(ctx, method, path, body)
@@ -83,7 +91,7 @@ func Send[T any](ctx context.Context, r *Route, method, path string, body []byte
 	case json.Unmarshal(text, &failure) == nil && failure.Condition != nil:
 		return nil, failure
 	case failure.Text != "":
-		return nil, errors.New(failure.Text)
+		return nil, Refusal{resp.StatusCode, failure.Text}
 	case resp.StatusCode != http.StatusOK || json.Unmarshal(text, &out) != nil:
 		return nil, r.Explain(ctx, fmt.Errorf("%s: unexpected response to %s (%s)", r.address, req.URL.Path, resp.Status))
 	case r.Instance != "" && r.Instance != UnknownInstance && resp.Header.Get(admin.InstanceHeader) != r.Instance:

@@ -12,10 +12,10 @@ import (
 	"sluice/server/admin/adminclient"
 )
 
-// apply carries out the command on members. It checks the arguments against all that respond before it changes any. A
-// member that does not respond is only reported, so that the others can be tuned during an outage.
+// apply carries out the command on members. It checks the arguments and its access on all that respond before it changes
+// any. A member that does not respond is only reported, so that the others can be tuned during an outage.
 func (o *options) apply(ctx context.Context, members []*Member) ([]result, error) {
-	results, plans, invalid := make([]result, len(members)), make([]*plan, len(members)), make([]error, len(members))
+	results, plans := make([]result, len(members)), make([]*plan, len(members))
 	checkCtx := ctx
 	if len(members) > 1 && o.writes() { // a member that hangs must leave time for the change
 		var cancel context.CancelFunc
@@ -30,14 +30,16 @@ func (o *options) apply(ctx context.Context, members []*Member) ([]result, error
 		list, err := m.List(checkCtx)
 		if err == nil {
 			plans[i], err = o.newPlan(list)
-			invalid[i] = err
+		}
+		if err == nil && o.writes() {
+			err = m.verify(checkCtx, plans[i].change)
 		}
 		results[i].fail(err)
 	})
-	if o.writes() && errors.Join(invalid...) != nil {
+	if o.writes() && slices.ContainsFunc(results, func(r result) bool { return refuses(r.err) }) {
 		for i := range results {
 			if results[i].err == nil {
-				results[i].fail(unchanged(errors.New("the command is invalid for another member")))
+				results[i].fail(unchanged(errors.New("the command is invalid for another member, or lacks the access to it")))
 			}
 		}
 	}
@@ -66,9 +68,9 @@ func each(members []*Member, work func(int, *Member)) {
 
 // execute carries out p, and fills r with what is to be shown.
 func (o *options) execute(ctx context.Context, m *Member, p *plan, r *result) (err error) {
-	named, list := slices.AppendSeq(slices.Clone(o.names), maps.Keys(p.changes)), slices.Clone(p.before)
-	if len(p.changes) > 0 {
-		changed, err := m.change(ctx, p.changes, p.expected, o.save)
+	named, list := slices.AppendSeq(slices.Clone(o.names), maps.Keys(p.values)), slices.Clone(p.before)
+	if len(p.values) > 0 {
+		changed, err := m.change(ctx, p.change)
 		if err != nil {
 			return err
 		}

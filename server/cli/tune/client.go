@@ -61,8 +61,8 @@ func (o *options) connect(stderr io.Writer) (*Client, error) {
 	return newClient(target)
 }
 
-// named returns the member that the target names. Without authentication only its admin socket accepts changes, so a
-// command that writes uses that if it is on this machine. Otherwise the member itself decides what it accepts.
+// named returns the member that the target names. Without authentication or a client certificate, only its admin
+// socket accepts changes, so a command that writes uses that if it is on this machine.
 func (c *Client) named(ctx context.Context, writes bool) *Member {
 	m := &Member{route: c.conn.Entry[0], auth: true}
 	if !writes || m.route.Socket {

@@ -3,7 +3,6 @@ package tune
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -66,7 +65,8 @@ type Member struct {
 }
 
 // Members lists all members. Each is reached over its admin socket if that is on this machine and belongs to this
-// user, and otherwise over its client URL, where changes need root's credentials.
+// user, and otherwise over its client URL, where changes need root's credentials or, without authentication, a client
+// certificate.
 func (c *Client) Members(ctx context.Context) ([]*Member, error) {
 	cluster, err := c.conn.Cluster(ctx)
 	if err != nil {
@@ -112,7 +112,7 @@ func (c *Client) routeTo(m *report.Member, cluster *admin.Cluster) (*adminclient
 		return nil, err
 	}
 	if cluster.Auth && r.Withheld != nil {
-		return nil, r.Withheld
+		return nil, deniedError{r.Withheld}
 	}
 	r.Instance = tuning.Instance
 	if !cluster.Auth {
@@ -148,52 +148,8 @@ func (m *Member) List(ctx context.Context) ([]settings.Value, error) {
 	return response.Settings, nil
 }
 
-// Change makes all changes on this member or none, and returns the changed settings.
-func (m *Member) Change(ctx context.Context, changes map[string]string) ([]settings.Value, error) {
-	return m.change(ctx, changes, nil, false)
-}
-
-// writable returns the reason why the member would refuse any change, or nil.
-func (m *Member) writable() error {
-	if m.err == nil && !m.route.Socket && !m.auth {
-		return errors.New("its admin socket was not found here, and authentication is disabled: " +
-			"run sluice tune --data-dir DIR on its machine, as the user that it runs as")
-	}
-	return m.err
-}
-
-// change fails unless the settings in expected still have those values.
-func (m *Member) change(ctx context.Context, changes, expected map[string]string, save bool) ([]settings.Value, error) {
-	if err := m.writable(); err != nil || len(changes) == 0 {
-		return nil, err
-	}
-	body, err := json.Marshal(changes)
-	if err != nil {
-		return nil, err
-	}
-	var query []string
-	if save {
-		query = append(query, admin.SaveQuery)
-	}
-	for name, value := range expected {
-		query = append(query, admin.IfParameter+"="+url.QueryEscape(name+"="+value))
-	}
-	path := strings.TrimSuffix(admin.Path+"?"+strings.Join(query, "&"), "?")
-	response, err := adminclient.Send[admin.Answer](ctx, m.route, http.MethodPut, path, body)
-	switch {
-	case err != nil:
-		return nil, err
-	case save && !response.Saved:
-		return nil, fmt.Errorf("changed, but not saved: --save is %w", adminclient.ErrUnsupported)
-	}
-	return response.Settings, nil
-}
-
 // forget removes the saved values of the named settings, and returns all settings.
 func (m *Member) forget(ctx context.Context, names []string) ([]settings.Value, error) {
-	if err := m.writable(); err != nil {
-		return nil, err
-	}
 	path := admin.Path + "?" + url.Values{admin.NameParameter: names}.Encode()
 	response, err := adminclient.Send[admin.Answer](ctx, m.route, http.MethodDelete, path, nil)
 	if err != nil {

@@ -101,7 +101,7 @@ func TestRemoteMembersAreReadOnlyWithoutAuthentication(t *testing.T) {
 func TestCredentialsForHTTPSAreNotSentOverHTTP(t *testing.T) {
 	m := remotes(t, true, nil, secure, plain, secure)
 	code, out := run(t, "--cluster", "--endpoint", m[0].URL, "--insecure-skip-tls-verify", "--user=root:secret", "size=4")
-	if code != 1 || !strings.Contains(out, "plain HTTP") || m[1].requests.Load() != 0 || m[2].size.Load() != 4 {
+	if code != 1 || !strings.Contains(out, "plain HTTP") || m[1].requests.Load() != 0 || m[2].size.Load() == 4 {
 		t.Errorf("exit code %d, %d requests over HTTP: %s", code, m[1].requests.Load(), out)
 	}
 	redirect := httptest.NewTLSServer(http.RedirectHandler(m[1].URL+admin.Path, http.StatusTemporaryRedirect))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"sluice/internal/text"
 	"sluice/runtime/settings"
@@ -52,9 +53,11 @@ func isSaved(v settings.Value) bool {
 	return v.Restart != nil && v.Restart.Origin == settings.FromSaved
 }
 
-// restartNote says what a restart would do to v. It is empty if v would stay as it is without being saved.
+// restartNote says what the end of --for or a restart would do to v. It is empty if v would stay as it is without being saved.
 func restartNote(v settings.Value) string {
 	switch r := v.Restart; {
+	case v.Until != nil:
+		return fmt.Sprintf("%s returns to %s at %s", v.Name, orNone(v.Then), v.Until.Local().Format(time.TimeOnly))
 	case r == nil, r.Value == v.Value && !isSaved(v):
 		return ""
 	case r.Value == v.Value:
@@ -66,13 +69,21 @@ func restartNote(v settings.Value) string {
 	}
 }
 
-// valueNotes returns the warning on v, and what a restart would do to it. A plain change of a number needs no
-// such note, unless it leaves a saved value behind.
+// valueNotes returns the member's remarks on v, and what will end it. A plain change of a size needs no such note,
+// unless it leaves a saved value behind.
 func (o *options) valueNotes(v settings.Value) (notes []string) {
 	if v.Warning != "" {
 		notes = append(notes, "warning: "+v.Name+": "+v.Warning)
 	}
-	if note := restartNote(v); note != "" && (!o.writes() || o.forget || isSaved(v) || v.Name == rulesSetting) {
+	if v.Note != "" {
+		notes = append(notes, v.Note)
+	}
+	if v.Until != nil && o.writes() { // one line for all settings
+		return append(notes, "the change ends by itself at "+v.Until.Local().Format(time.TimeOnly))
+	}
+	spec, _ := settings.Lookup(v.Name)
+	mentioned := !o.writes() || o.forget || isSaved(v) || v.Name == rulesSetting || spec.Guarded
+	if note := restartNote(v); note != "" && mentioned {
 		notes = append(notes, note)
 	}
 	return notes
@@ -89,7 +100,9 @@ func notes(results []result, ofValue func(settings.Value) []string) string {
 		if members[line] == nil {
 			lines = append(lines, line)
 		}
-		members[line] = append(members[line], r.Name)
+		if !slices.Contains(members[line], r.Name) {
+			members[line] = append(members[line], r.Name)
+		}
 	}
 	var usage strings.Builder
 	for _, r := range results {

@@ -16,23 +16,23 @@ const rulesSetting = "admission-shares"
 
 // plan is what the command will do on one member. It has been checked against the member's settings.
 type plan struct {
+	change
 	before  []settings.Value
-	changes map[string]string
-	// expected has the values from which changes were computed. The change fails if another command has got in between.
-	expected map[string]string
-	removed  []string // the arguments of --remove-rule that this member has a rule for
+	removed []string // the arguments of --remove-rule that this member has a rule for
 }
 
 // newPlan checks all arguments against a member's settings. It changes nothing.
 func (o *options) newPlan(before []settings.Value) (*plan, error) {
-	p := &plan{before: before, changes: maps.Clone(o.changes), expected: map[string]string{}}
+	p := &plan{before: before, change: change{
+		values: maps.Clone(o.changes), expected: map[string]string{}, save: o.save, confirmed: o.confirmed, lasts: o.lasts,
+	}}
 	for _, name := range o.names {
 		v, err := find(before, name)
 		if err != nil {
 			return nil, unchanged(err)
 		}
-		if _, changed := p.changes[name]; o.save && !changed {
-			p.changes[name] = v.Value
+		if _, changed := p.values[name]; o.save && !changed {
+			p.values[name] = v.Value
 		}
 	}
 	if err := o.planRules(p); err != nil {
@@ -41,7 +41,7 @@ func (o *options) newPlan(before []settings.Value) (*plan, error) {
 	if o.forget && !reportsRestart(before) {
 		return nil, unchanged(fmt.Errorf("--forget is %w", adminclient.ErrUnsupported))
 	}
-	return p, check(before, p.changes)
+	return p, check(before, p.values)
 }
 
 func unchanged(err error) error { return fmt.Errorf("%w: %w", err, settings.ErrInvalid) }
@@ -50,7 +50,7 @@ func unchanged(err error) error { return fmt.Errorf("%w: %w", err, settings.ErrI
 func (o *options) planRules(p *plan) error {
 	if text, ok := o.changes[rulesSetting]; ok && text != settings.Default {
 		list, err := shares.Usable(text)
-		p.changes[rulesSetting] = shares.Format(list)
+		p.values[rulesSetting] = shares.Format(list)
 		return err
 	}
 	if !o.editsRules() {
@@ -76,7 +76,11 @@ func (o *options) planRules(p *plan) error {
 			return fmt.Errorf("--set-rule %w", err)
 		}
 	}
-	p.changes[rulesSetting] = shares.Format(list)
+	p.values[rulesSetting] = shares.Format(list)
+	if current.Until != nil && o.lasts == 0 && p.values[rulesSetting] != current.Then {
+		return errors.New("the rules have a temporary change, which this would make permanent; add --for, " +
+			"or set all rules with " + rulesSetting + "=...")
+	}
 	if reportsRestart(p.before) {
 		p.expected[rulesSetting] = current.Value
 	}

@@ -64,10 +64,35 @@ func table(rows []row) string {
 	return out.String()
 }
 
+func isRoutine(name string) bool {
+	spec, _ := settings.Lookup(name)
+	return spec.Routine
+}
+
+// byUse orders the names of settings: first those that people change, then the others.
+func byUse(a, b string) int {
+	switch {
+	case isRoutine(a) == isRoutine(b):
+		return strings.Compare(a, b)
+	case isRoutine(a):
+		return -1
+	}
+	return 1
+}
+
+// settingsTable is table for a heading and rows in the order of byUse. It marks where the second part begins.
+func settingsTable(rows []row) string {
+	rare := slices.IndexFunc(rows[1:], func(r row) bool { return !isRoutine(r.cells[0]) })
+	if rare > 0 {
+		rows[rare].below += "\nSizes and limits that rarely need a change:\n"
+	}
+	return table(rows)
+}
+
 // settingsText lists one member's settings. describe adds each setting's meaning.
 func settingsText(list []settings.Value, describe bool) string {
 	rows := []row{{cells: []string{"NAME", "VALUE", "UNIT", "RANGE", "ORIGIN"}}}
-	for _, v := range list {
+	for _, v := range slices.SortedFunc(slices.Values(list), func(a, b settings.Value) int { return byUse(a.Name, b.Name) }) {
 		bounds := ""
 		if v.Min != "" {
 			bounds = v.Min + " .. " + v.Max
@@ -86,8 +111,10 @@ func settingsText(list []settings.Value, describe bool) string {
 		if v.Warning != "" {
 			r.below += text.Wrap("    warning: ", "    ", v.Warning)
 		}
-		if note := restartNote(v); note != "" {
-			r.below += text.Wrap("    ", "    ", note)
+		for _, note := range []string{v.Note, restartNote(v)} {
+			if note != "" {
+				r.below += text.Wrap("    ", "    ", note)
+			}
 		}
 		if describe {
 			r.below += text.Wrap("    ", "    ", v.Help)
@@ -97,7 +124,7 @@ func settingsText(list []settings.Value, describe bool) string {
 	if describe {
 		return table(rows)
 	}
-	return table(rows) + "\nsluice tune NAME describes a setting.\n"
+	return settingsTable(rows) + "\nsluice tune NAME describes a setting.\n"
 }
 
 // changesText reports each member's result of a change. Consecutive members with the same rules share their listing.
@@ -149,7 +176,7 @@ func clusterText(results []result) string {
 	if len(names) == 0 {
 		return changesText(failed)
 	}
-	slices.Sort(names)
+	slices.SortFunc(names, byUse)
 	rows := []row{{cells: []string{"NAME", "VALUE", "MEMBERS"}}}
 	for _, name := range names {
 		for _, value := range slices.Sorted(maps.Keys(holders[name])) {
@@ -166,7 +193,7 @@ func clusterText(results []result) string {
 			rows = append(rows, r)
 		}
 	}
-	return table(rows) + adapted + changesText(failed)
+	return settingsTable(rows) + adapted + changesText(failed)
 }
 
 func shown(value string) string { return cmp.Or(value, "-") }

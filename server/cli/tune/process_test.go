@@ -129,9 +129,10 @@ func TestEtcdAndOlderMembersDoNotBreakTheAdvice(t *testing.T) {
 	c := startCluster(t, testkit.Sluice(t), need.FirstRelease(t), need.Oracle(t).Etcd)
 	first := c.Members[0]
 	code, out := run(t, "--cluster", "--endpoint", first.Client, "flight-bytes=1")
-	if code != 1 || !strings.Contains(out, "m1: ok") || !strings.Contains(out, "failed on 2 of 3") {
+	if code != 1 || !strings.Contains(out, "m2: failed: its admin socket") || !strings.Contains(out, "failed on 3 of 3") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
+	mustRun(t, "--endpoint", first.Client, "flight-bytes=1")
 	load(t, first)
 	if a := advise(t, "--endpoint", first.Client); a.Setting != "flight-bytes" || !strings.Contains(a.Text(), "m2, m3") {
 		t.Error(a.Text())
@@ -142,4 +143,17 @@ func TestEtcdAndOlderMembersDoNotBreakTheAdvice(t *testing.T) {
 		}
 	}
 	mustRun(t, "--data-dir", c.Members[1].Dir, "flight-bytes=1MiB")
+}
+
+func TestEtcdDoesNotStopAChangeButTheLastReleaseStopsATemporaryOne(t *testing.T) {
+	c := startCluster(t, testkit.Sluice(t), need.LatestRelease(t), need.Oracle(t).Etcd)
+	endpoint := c.Members[0].Client
+	code, out := run(t, "--cluster", "--endpoint", endpoint, "--for", "1m", "flight-bytes=1")
+	if code != 1 || !strings.Contains(out, "--for is not supported") || !strings.Contains(out, "failed on 3 of 3") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+	code, out = run(t, "--cluster", "--endpoint", endpoint, "flight-bytes=1")
+	if code != 1 || !strings.Contains(out, "m1: ok") || !strings.Contains(out, "m2: ok") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -15,27 +16,32 @@ import (
 	"sluice/internal/text"
 	"sluice/runtime/settings"
 	"sluice/server/admin/adminclient"
+	"sluice/server/cli/timeparse"
 )
 
 const description = `Usage: sluice tune [flags] [name ...] [name=value ...]
 
 Shows or changes the tunable settings of a running member. If any argument is invalid, nothing
 changes. The value "default" selects a setting's default. Without --save, a change lasts until the
-member stops.
+member stops, or until the end of --for.
 
   sluice tune                                   all settings, and what a restart would change
-  sluice tune --data-dir /var/lib/etcd mailbox-propose=8192 batch-propose-bytes=2MiB
+  sluice tune --cluster --for 5m log-level=debug
+  sluice tune --cluster --for 5m --jaeger jaeger.example.com:4317
+  sluice tune --cluster --save quota-backend-bytes=8GiB
+  sluice tune --data-dir /var/lib/etcd flight-bytes=2MiB
   sluice tune --endpoint https://host:2379 --user root:secret commit-apply-gap
   sluice tune --advise --endpoint 127.0.0.1:2379
-  sluice tune --cluster --endpoint 127.0.0.1:2379 --save mailbox-propose=8192
-  sluice tune --cluster --endpoint 127.0.0.1:2379 --forget mailbox-propose=default
+  sluice tune --cluster --endpoint 127.0.0.1:2379 --forget flight-bytes=default
   sluice tune --cluster --endpoint 127.0.0.1:2379 --save --set-rule prefix=/jobs/:keys-max=100000`
 
 // options are the parsed arguments.
 type options struct {
 	adminclient.Flags
 	advise, save, forget  bool
-	rules                 bool
+	rules, confirmed      bool
+	lasts                 time.Duration // --for
+	jaeger                string
 	changes               map[string]string
 	names                 []string // to show; none is all
 	setRules, removeRules []string
@@ -150,7 +156,11 @@ func (o *options) runCluster(ctx context.Context, client *Client) (out string, e
 func (o *options) addFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.advise, "advise", false, "name the cluster's bottleneck in the last minute, and the command to run")
 	fs.BoolVar(&o.AllMembers, "cluster", false, "show or change all members, each over its admin socket if that is on "+
-		"this machine, and otherwise as root over its client URL")
+		"this machine, and otherwise over its client URL, as root or, without authentication, with a client certificate")
+	fs.Func("for", "undo the change after this `duration`, from 1s to 24h; the members do that by themselves", o.setDuration)
+	fs.StringVar(&o.jaeger, "jaeger", "", "turn on tracing of every request, and send the spans to this collector's "+
+		"`host:port`")
+	fs.BoolVar(&o.confirmed, "yes", false, "confirm a change that raises an alarm, or deletes backups or history")
 	fs.BoolVar(&o.save, "save", false, "keep the named settings across restarts, in the data directory; a saved value "+
 		"overrides the flag, variable or file key")
 	fs.BoolVar(&o.forget, "forget", false, "remove the saved values of the named settings")
@@ -166,6 +176,9 @@ func (o *options) check(_ *cobra.Command, words []string) error {
 			return err
 		}
 	}
+	if err := o.addJaeger(); err != nil {
+		return err
+	}
 	if o.rules || o.editsRules() {
 		o.names = append(o.names, rulesSetting)
 	}
@@ -173,6 +186,10 @@ func (o *options) check(_ *cobra.Command, words []string) error {
 	switch named := len(o.names)+len(o.changes) > 0; {
 	case o.advise && named:
 		return errors.New("--advise takes no settings")
+	case o.lasts > 0 && (o.save || o.forget):
+		return errors.New("--for excludes --save and --forget")
+	case o.lasts > 0 && !o.writes():
+		return errors.New("--for needs a change")
 	case o.save && o.forget:
 		return errors.New("--save and --forget exclude each other")
 	case o.rules && (o.save || o.forget) && !o.editsRules(), o.forget && o.editsRules():
@@ -187,6 +204,23 @@ func (o *options) check(_ *cobra.Command, words []string) error {
 		return errors.New("several endpoints need --cluster or --advise")
 	}
 	return nil
+}
+
+func (o *options) setDuration(value string) (err error) {
+	if o.lasts, err = timeparse.Span(value); err == nil && (o.lasts < settings.ForMin || o.lasts > settings.ForMax) {
+		return errors.New("want 1s to 24h")
+	}
+	return err
+}
+
+// addJaeger turns --jaeger into its three settings. The arguments can choose another rate.
+func (o *options) addJaeger() error {
+	if o.jaeger == "" {
+		return nil
+	}
+	const rate = "distributed-tracing-sampling-rate"
+	o.changes[rate] = cmp.Or(o.changes[rate], "1000000")
+	return cmp.Or(o.word("enable-distributed-tracing=true"), o.word("distributed-tracing-address="+o.jaeger))
 }
 
 // word takes one argument that is no flag.

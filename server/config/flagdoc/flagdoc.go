@@ -25,7 +25,7 @@ const Usage = `Usage:
     Start a member from a YAML or JSON file. Other flags and environment variables are ignored.
 
   sluice --check-config [flags]
-    Print each setting with its origin, check the files that are named, and exit without starting.
+    Print the given settings, check the files that are named, and exit. --check-config=all also prints the defaults.
 `
 
 // Footer follows the list of flags.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -39,10 +40,10 @@ const filesKept = 10
 
 // Log is an open audit log.
 type Log struct {
-	level   Level
-	encoder zapcore.Encoder
-	writer  *logwriter.Writer
-	out     io.Closer
+	threshold atomic.Uint32 // a Level
+	encoder   zapcore.Encoder
+	writer    *logwriter.Writer
+	out       io.Closer
 }
 
 // Open opens the log that c names, or returns nil if there is none.
@@ -62,16 +63,17 @@ func Open(c *config.Config, log *zap.Logger) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--audit-log: %w", err)
 	}
-	l := New(f, map[string]Level{"writes": Writes, "all": All}[c.Text("audit-level")])
+	l := New(f, levelNamed(c.Text(levelSetting)))
 	f.lose = l.writer.Lose
 	return l, nil
 }
 
 // New returns a log that owns out.
 func New(out io.WriteCloser, level Level) *Log {
-	l := &Log{level: level, out: out, encoder: zapcore.NewJSONEncoder(zapcore.EncoderConfig{
+	l := &Log{out: out, encoder: zapcore.NewJSONEncoder(zapcore.EncoderConfig{
 		TimeKey: "time", EncodeTime: zapcore.RFC3339NanoTimeEncoder,
 	})}
+	l.threshold.Store(uint32(level))
 	l.writer = logwriter.New(out, batchPause, func(n uint64) []byte {
 		return fmt.Appendf(nil, `{"time":%q,"lost_lines":%d}`+"\n", time.Now().UTC().Format(time.RFC3339Nano), n)
 	})

@@ -11,10 +11,12 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
+	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/daemon"
 	"sluice/server/daemon/selfcheck"
 	"sluice/server/logging"
+	"sluice/server/web"
 )
 
 // Feature plugs the audit log into the program.
@@ -66,8 +68,9 @@ func attach(h *daemon.Host) (daemon.Hooks, error) {
 		}
 		return float64(l.Lost())
 	}))
+	serve := func(*web.Config, *admin.Config) { h.Settings.Add(bindLevel(l, h.Config.Text(levelSetting))) }
 	if l == nil {
-		return daemon.Hooks{}, nil
+		return daemon.Hooks{Serve: serve}, nil
 	}
 	var rises selfcheck.Rises
 	h.Conditions.Probe("audit-log", func() []condition.Condition {
@@ -79,7 +82,7 @@ func attach(h *daemon.Host) (daemon.Hooks, error) {
 		return condition.If(err != nil, condition.AuditLog.Warn("{member} cannot write or rotate its audit log: %v.", err))
 	})
 	h.Audit = l
-	return daemon.Hooks{Close: func() {
+	return daemon.Hooks{Serve: serve, Close: func() {
 		if err := l.Close(); err != nil {
 			h.Log.Warn("failed to write the end of the audit log", zap.Error(err))
 		}

@@ -72,7 +72,7 @@ func (a *Calls) End(call auditing.Call, response any, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.setError(err)
-	if c.level > a.log.level {
+	if c.level > a.log.level() {
 		return
 	}
 	if err == nil {
@@ -96,7 +96,7 @@ func (a *Calls) Refused(ctx context.Context, method string, err error) {
 
 // Request writes a line for one request of the stream in ctx, which itself continues.
 func (a *Calls) Request(ctx context.Context, request auditing.Carrier, err error) {
-	if err == nil && a.log.level < All {
+	if err == nil && a.log.level() < All {
 		return
 	}
 	_, c := a.Begin(ctx, auditing.From(ctx).(*Call).method)

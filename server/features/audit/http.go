@@ -29,7 +29,7 @@ func (l *Log) HTTP(next http.Handler) http.Handler {
 		recorded := &statusWriter{w, http.StatusOK}
 		next.ServeHTTP(recorded, r.WithContext(c))
 		denied := recorded.status == http.StatusUnauthorized || recorded.status == http.StatusForbidden
-		if r.Method == http.MethodGet && !denied && l.level < All {
+		if r.Method == http.MethodGet && !denied && l.level() < All {
 			return
 		}
 		c.mu.Lock()

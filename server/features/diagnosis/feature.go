@@ -53,7 +53,8 @@ func (d *diagnosis) serve(pages *web.Config, routes *admin.Config) {
 	d.top, d.incidents = d.newTop(), d.newIncidents()
 	d.pipeline = d.newPipeline()
 	pages.Pipeline = d.pipelinePage()
-	routes.Changed, routes.Cluster = d.pipeline.SettingsChanged, d.adminCluster
+	routes.Cluster = d.adminCluster
+	d.Settings.Observe(d.pipeline.SettingsChanged)
 	routes.Queries[admin.TopPath], routes.Queries[admin.IncidentsPath] = d.top, d.incidents
 }
 

@@ -18,7 +18,7 @@ func (d *diagnosis) probe() {
 
 func (d *diagnosis) checkTelemetry() []condition.Condition {
 	exportFailing, logDropping := d.telemetryLosses()
-	report, lost := d.TraceLoss.Report()
+	report, lost := d.TraceLoss().Report()
 	return append(rules.Telemetry(exportFailing, logDropping),
 		condition.If(lost && !exportFailing, condition.Telemetry.Warn("{member} %s", report))...)
 }

@@ -146,6 +146,7 @@ type Backend struct {
 
 	// Published by SetBatch: Run reads the interval, apply the limit.
 	batchInterval, batchLimit atomic.Int64
+	quota                     atomic.Int64
 }
 
 // SetBatch changes how long changes wait for a flush, and how many are flushed at once; both at least 1. A longer or
@@ -154,6 +155,12 @@ func (b *Backend) SetBatch(interval time.Duration, limit int) {
 	b.batchInterval.Store(int64(max(interval, 1)))
 	b.batchLimit.Store(int64(max(limit, 1)))
 }
+
+// SetQuota changes the quota, which starts as Config.QuotaBytes. Any goroutine may call it.
+func (b *Backend) SetQuota(bytes int64) { b.quota.Store(bytes) }
+
+// Quota returns the size at which the member refuses writes. With 0 or less, there is none.
+func (b *Backend) Quota() int64 { return b.quota.Load() }
 
 // Batch is what SetBatch has set last.
 func (b *Backend) Batch() (interval time.Duration, limit int) {

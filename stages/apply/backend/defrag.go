@@ -124,7 +124,7 @@ func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
 	// a file near the quota, which can keep growing although it has free pages.
 	var committed int64 // before the round
 	c.job = b.cfg.Pacer.Begin(pacer.Defragmentation, func() bool {
-		nearQuota := b.cfg.QuotaBytes > 0 && b.total.Load() >= b.cfg.QuotaBytes/4*3
+		nearQuota := b.Quota() > 0 && b.total.Load() >= b.Quota()/4*3
 		return nearQuota || b.Draining() || b.committed.Load()-committed > b.cfg.journalBytesMax()/4
 	})
 	defer func() {

@@ -49,7 +49,7 @@ func (s *SnapshotStream) Outdated() bool {
 func (s *SnapshotStream) cost() (waste, left int64) {
 	occupied := s.file.occupied.Load()
 	waste, left = min(occupied-s.occupied, s.file.pending.Load()), math.MaxInt64/4
-	if quota := s.backend.cfg.QuotaBytes; quota > 0 {
+	if quota := s.backend.Quota(); quota > 0 {
 		left = quota - occupied
 	}
 	return waste, left

@@ -82,6 +82,7 @@ func Open(cfg Config) (*Backend, error) {
 	b.adopt(f)
 	b.send = b.in.Sender(mailbox.Wait)
 	b.SetBatch(cfg.BatchInterval, cfg.BatchLimit)
+	b.SetQuota(cfg.QuotaBytes)
 	b.base.fill(t)
 	total, inUse := f.pages(t.tx)
 	b.total.Store(total)

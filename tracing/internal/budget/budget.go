@@ -7,6 +7,7 @@ package budget
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -45,6 +46,8 @@ type Cost struct {
 // Budget holds a member's accounts. A nil Budget allows everything. Times are monotonic nanoseconds. It is safe for
 // concurrent use.
 type Budget struct {
+	suspended atomic.Bool
+
 	mu    sync.Mutex // guards all fields
 	cores float64
 	paid  [uses]int64 // when each account is or was at zero
@@ -61,7 +64,7 @@ func New(cores float64, now int64) *Budget {
 
 // SetCores sets the CPU limit, which must be positive.
 func (b *Budget) SetCores(cores float64) {
-	if b == nil {
+	if !b.Applies() {
 		return
 	}
 	b.mu.Lock()
@@ -71,7 +74,7 @@ func (b *Budget) SetCores(cores float64) {
 
 // Charge pays for work that has ended, by the resource of which it took the larger share.
 func (b *Budget) Charge(use Use, c Cost, now int64) {
-	if b == nil {
+	if !b.Applies() {
 		return
 	}
 	b.mu.Lock()
@@ -88,7 +91,7 @@ func (b *Budget) Charge(use Use, c Cost, now int64) {
 
 // Pause makes a Use rest for at least d, because a peer is in debt.
 func (b *Budget) Pause(use Use, d time.Duration, now int64) {
-	if b == nil || d <= 0 {
+	if !b.Applies() || d <= 0 {
 		return
 	}
 	b.mu.Lock()
@@ -103,10 +106,16 @@ func (b *Budget) Rest(use Use, now int64) time.Duration { return max(-b.saved(us
 func (b *Budget) Low(use Use, now int64) bool { return b.saved(use, now) < RestMax }
 
 func (b *Budget) saved(use Use, now int64) time.Duration {
-	if b == nil {
+	if !b.Applies() {
 		return Burst
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return time.Duration(now - b.paid[use])
 }
+
+// Suspend makes the budget permit everything, as a nil one does, or ends that.
+func (b *Budget) Suspend(suspended bool) { b.suspended.Store(suspended) }
+
+// Applies reports whether the budget limits anything.
+func (b *Budget) Applies() bool { return b != nil && !b.suspended.Load() }

@@ -31,7 +31,7 @@ func Settings(ctx context.Context, values []settings.Value) []settings.Value {
 		return values
 	}
 	v := &values[i]
-	texts := []*string{&v.Value, &v.Start, &v.Warning}
+	texts := []*string{&v.Value, &v.Start, &v.Warning, &v.Then}
 	if v.Restart != nil {
 		v.Restart = new(*v.Restart)
 		texts = append(texts, &v.Restart.Value, &v.Restart.Configured)
