@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,8 +30,8 @@ const lastingFailures = 3
 type Config struct {
 	Dir      string
 	Interval time.Duration
-	Keep     int    // 0 keeps all
-	Ledger   string // the file that lists the data directory's backups; if empty, the member ID alone decides
+	Keep     func() int // how many backups to keep; 0 keeps all
+	Ledger   string     // the file that lists the data directory's backups; if empty, the member ID alone decides
 
 	Board    *announce.Board
 	Ready    <-chan struct{} // closed once the member has joined its cluster
@@ -65,6 +66,10 @@ type Worker struct {
 	failures int  // attempts since the last backup
 	skipping bool // a due backup is waiting for the fence to lift
 
+	latest   string      // the name of the last backup, until it is found to be missing
+	lookedAt time.Time   // for that file
+	deleted  atomic.Bool // it was deleted, and none has been taken since; the probe reads it
+
 	inheritedMismatch bool // the previous run ended during a mismatch
 	recordedMismatch  bool // as last written to the directory
 	mismatchUnsaved   bool // that write failed
@@ -74,7 +79,7 @@ type Worker struct {
 func New(env worker.Env, cfg Config) *Worker {
 	w := &Worker{
 		env: env, cfg: cfg, dir: directory{path: filepath.Clean(cfg.Dir), member: env.ID},
-		core: newCore(time.Now(), cfg.Interval, cfg.Keep),
+		core: newCore(time.Now(), cfg.Interval, cfg.Keep()),
 	}
 	if cfg.Ledger != "" {
 		w.dir.own = &ledger{path: cfg.Ledger}
@@ -91,6 +96,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err := w.resume(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		w.env.Log.Warn("cannot read the backup directory", zap.String("path", w.dir.path), zap.Error(err))
 	}
+	w.env.Conditions.Probe("backup-deleted", w.deletion)
 	if err := worker.Await(ctx, w.env, w.cfg.Ready); err != nil {
 		return err
 	}
@@ -116,18 +122,16 @@ func (w *Worker) resume() error {
 		return err
 	}
 	w.recordedMismatch = w.inheritedMismatch
-	w.announce(w.core.resume(time.Now(), files, vouched))
+	w.core.resume(time.Now(), files, vouched)
+	w.announceNewest(files)
 	w.resumed = true
 	return w.dir.removeTemporary()
-}
-
-func (w *Worker) announce(last time.Time) {
-	w.cfg.Board.Update(func(s *announce.Status) { s.LastBackup = last })
 }
 
 func (w *Worker) step(ctx context.Context) {
 	w.observe()
 	began := time.Now()
+	w.lookForLatest(began)
 	if !w.core.isDue(began) {
 		return
 	}
@@ -157,7 +161,8 @@ func (w *Worker) step(ctx context.Context) {
 	w.failures = 0
 	w.cfg.Board.Update(func(s *announce.Status) { s.BackupError = "" })
 	w.core.succeeded(began, time.Now())
-	w.announce(saved.taken)
+	w.announce(saved)
+	w.deleted.Store(false)
 	w.env.Log.Info("saved a scheduled backup", zap.String("path", w.dir.join(saved.name())),
 		zap.Int64("revision", saved.revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)),
 		event.Field(event.Job, "{member} saved a backup in %v.", time.Since(began).Round(time.Millisecond)))
@@ -245,7 +250,8 @@ func (w *Worker) prune(latest file) {
 }
 
 func (w *Worker) deleteExpired(latest file) error {
-	if w.core.health.mismatch && w.cfg.Keep > 0 {
+	w.core.keep = w.cfg.Keep()
+	if w.core.health.mismatch && w.core.keep > 0 {
 		w.env.Log.Warn("keeping all backups until the mismatch between members is resolved")
 	}
 	files, err := w.dir.list()
@@ -255,7 +261,7 @@ func (w *Worker) deleteExpired(latest file) error {
 	for _, f := range w.core.expired(append(w.inherited(files), files...), latest) {
 		path := w.dir.join(f.name())
 		if failure := os.Remove(path); failure == nil {
-			w.env.Log.Info("deleted an old backup", zap.String("path", path), zap.Int("backup-keep", w.cfg.Keep))
+			w.env.Log.Info("deleted an old backup", zap.String("path", path), zap.Int("backup-keep", w.core.keep))
 			w.core.retry = 0 // the next attempt may fit
 		} else if !errors.Is(failure, fs.ErrNotExist) {
 			err = errors.Join(err, failure)

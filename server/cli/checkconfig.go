@@ -33,7 +33,7 @@ func checkConfig(out config.Outcome, std logging.Streams) (code int) {
 	code = out.ExitCode
 	if c := out.Config; c != nil {
 		results := daemon.Check(c, features.All(), time.Now())
-		report.WriteString(settingsTable(c) + "\n")
+		report.WriteString(settingsTable(c, out.CheckDefaults) + "\n")
 		if joining.Pinned(c) {
 			problems.WriteString("warning: initial-restore: once the cluster serves, remove it or use latest with auto, " +
 				"or a total loss would lead to the same first state, without the writes since\n")
@@ -78,8 +78,8 @@ func noticeLine(n config.Notice) string {
 	return severity + ": " + strings.Join(parts, ": ") + "\n"
 }
 
-// settingsTable lists every setting. The value is the last column because it may contain spaces.
-func settingsTable(c *config.Config) string {
+// settingsTable lists the settings. The value is the last column because it may contain spaces.
+func settingsTable(c *config.Config, withDefaults bool) string {
 	detected, _ := memory.Detect() // like a member, use what could be detected
 	derived := daemon.DerivedSettings(c, memory.Choose(c.Number(memory.Setting), detected))
 	const row = "%-38s %-12s %s\n"
@@ -93,7 +93,12 @@ func settingsTable(c *config.Config) string {
 		if s.Name == "initial-cluster-token" && c.Discovery.Token != "" {
 			value, origin = redact.Hidden, c.Origin("discovery-token")
 		}
-		fmt.Fprintf(&table, row, s.Name, origin, printable(redact.Value(s.Name, value)))
+		if withDefaults || origin != settings.FromDefault {
+			fmt.Fprintf(&table, row, s.Name, origin, printable(redact.Value(s.Name, value)))
+		}
+	}
+	if !withDefaults {
+		table.WriteString("All other settings have their defaults, which --check-config=all lists.\n")
 	}
 	return table.String()
 }

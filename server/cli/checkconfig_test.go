@@ -28,7 +28,7 @@ func TestCheckConfigPrintsEffectiveValuesAndWritesNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	code, output := checkOutput(t, dir, []string{"ETCD_DATA_DIR=store\r", "OTEL_SERVICE_NAME=s"},
-		"--name=a", "--snapshot-count=0", "--log-outputs=a.log", "--auto-tls", "--memory-limit=64MiB",
+		"--check-config=all", "--name=a", "--snapshot-count=0", "--log-outputs=a.log", "--auto-tls", "--memory-limit=64MiB",
 		"--flight-bytes=1MiB", "--tune=flight-bytes=524288", "--discovery-password=x", "--enable-distributed-tracing")
 	for _, want := range []string{
 		"\nname flag a\n", "\ndata-dir environment \"store\\r\"\n", "\nsnapshot-count flag 10000\n",
@@ -48,6 +48,14 @@ func TestCheckConfigPrintsEffectiveValuesAndWritesNothing(t *testing.T) {
 	}
 	if entries, err := os.ReadDir(dir); code != 0 || err != nil || len(entries) > 0 {
 		t.Errorf("exit code %d, created %v, error %v", code, entries, err)
+	}
+}
+
+func TestCheckConfigLeavesOutTheDefaults(t *testing.T) {
+	t.Parallel()
+	code, output := checkOutput(t, t.TempDir(), nil, "--name=a")
+	if code != 0 || !strings.Contains(output, "\nname flag a\n") || strings.Contains(output, "max-wals") {
+		t.Errorf("exit code %d:\n%s", code, output)
 	}
 }
 

@@ -81,7 +81,7 @@ func TestMemberNamedEtcdKeepsOnlyPlainFilesInItsDataDirectory(t *testing.T) {
 		p.stop(syscall.SIGKILL)
 		wantFiles("killed")
 
-		check := start(append([]string{"--check-config"}, c.args...)...)
+		check := start(append([]string{"--check-config=all"}, c.args...)...)
 		check.status()
 		_, row, _ := strings.Cut(check.output(), "\nadmin-socket-link ")
 		row, _, _ = strings.Cut(row, "\n")

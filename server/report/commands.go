@@ -110,6 +110,11 @@ func (a Advice) Text() string {
 	if a.Command != "" && a.Steps == nil {
 		out += "Run:\n  " + a.Command + "\n"
 	}
+	return out + a.Afterwards()
+}
+
+// Afterwards returns the lines that follow the command: how to keep its change, and how to undo it.
+func (a Advice) Afterwards() (out string) {
 	if a.Keep != "" {
 		out += text.Wrap("", "", a.Keep)
 	}

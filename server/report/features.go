@@ -7,6 +7,8 @@ type Features struct {
 	Quotas      []PrefixQuota   `json:"quotas,omitempty"`
 	Shared      []SharedSetting `json:"shared,omitempty"`
 	Credentials []Credential    `json:"credentials,omitempty"`
+	// Protections lists which of auto, auto-repair, auto-defrag, backups and archive are on.
+	Protections []string `json:"protections,omitempty"`
 	// Traces continues the member's name with the share of its traces that it has exported recently.
 	Traces string `json:"traces,omitempty"`
 	// PeerURLMismatch describes stored peer URLs at which the member does not listen.

@@ -18,7 +18,7 @@ import (
 	"sluice/tests/testkit/need"
 )
 
-// bench/compare/idle measures how many seconds such a loss costs.
+// go run ./bench compare idle measures how many seconds such a loss costs.
 func TestLosingEveryDiskUnderLoad(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { loseEveryDisk(newWorld(t)) })
 	t.Run("encrypted", func(t *testing.T) {

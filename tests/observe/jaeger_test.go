@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/tests/testkit"
 	"sluice/tests/testkit/jaeger"
 )
 
@@ -169,4 +171,27 @@ func (c *jaegerCluster) await(ctx context.Context, id string, complete func([]sp
 	}
 	c.t.Fatalf("trace %s is incomplete in Jaeger: %+v", id, spans)
 	return nil
+}
+
+func TestOneCommandSendsARunningClustersTracesToJaeger(t *testing.T) {
+	program, err := jaeger.Program()
+	testkit.Check(t, err)
+	j, err := jaeger.Start(t.Context(), program)
+	testkit.Check(t, err)
+	t.Cleanup(j.Kill)
+	c := &jaegerCluster{jaeger: j, cluster: start(t, false, nil, func(p *process.Cluster) {
+		for _, d := range p.Members {
+			d.Env = append(d.Env, "OTEL_SERVICE_NAME=sluice-"+d.Name)
+		}
+	})}
+	c.leader, c.followers = c.roles()
+	ctx := testkit.Timeout(t, 2*patience)
+	out, err := exec.CommandContext(ctx, testkit.Sluice(t), "tune", "--cluster", "--endpoint", c.leader.Client,
+		"--for", "5m", "--jaeger", j.Collector).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "/search?service=sluice-m3") {
+		t.Fatalf("%v: %s", err, out)
+	}
+	_, err = c.clients[c.followers[0].Name].Put(traced(ctx, trace, parent), "k", "v")
+	testkit.Check(t, err)
+	c.await(ctx, trace, c.wholeWrite)
 }

@@ -57,6 +57,9 @@ func describe(h replay.History) string {
 }
 
 func verify(ctx context.Context, o options, out io.Writer) error {
+	if path := backupIn(o.source.URL); path != "" {
+		return verifyBackup(ctx, o, path, out)
+	}
 	if o.output != adminclient.JSON {
 		return verifyChains(ctx, o, out, func(replay.Verdict) {})
 	}

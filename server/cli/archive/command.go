@@ -17,7 +17,7 @@ import (
 )
 
 const archiveHelp = `Usage: sluice archive list URL [flags]
-       sluice archive verify URL [--since TIME] [--max-age DURATION] [flags]
+       sluice archive verify URL|BACKUP [--since TIME] [--max-age DURATION] [flags]
        sluice archive base [flags]
 
 ` + urlHelp + `
@@ -35,10 +35,13 @@ objects, and needs no key.
 
 ` + urlHelp
 
-const verifyHelp = `Usage: sluice archive verify URL [--since TIME] [--max-age DURATION] [flags]
+const verifyHelp = `Usage: sluice archive verify URL|BACKUP [--since TIME] [--max-age DURATION] [flags]
 
 Downloads each chain, newest first, replays it as a restore would, and compares the result with the
 next base snapshot. It needs room for one database in $TMPDIR.
+
+BACKUP is a backup or a snapshot, or a --backup-dir, of which it takes the newest backup. It restores
+that to $TMPDIR, and prints its revision, its number of keys and its hash.
 
 ` + urlHelp
 
@@ -53,7 +56,7 @@ type options struct {
 // Command returns sluice archive.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "archive", Short: "List or verify a continuous archive, or add a base snapshot.", Long: archiveHelp,
+		Use: "archive", Short: "Verify a backup or a continuous archive, list one, or add a base snapshot.", Long: archiveHelp,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return cmdline.UsageError{Err: errors.New("expected list URL, verify URL or base")}
@@ -71,7 +74,7 @@ func listCommand() *cobra.Command {
 
 func verifyCommand() *cobra.Command {
 	var o options
-	cmd := &cobra.Command{Use: "verify", Short: "replay the archive, and check the result", Long: verifyHelp}
+	cmd := &cobra.Command{Use: "verify", Short: "prove that an archive or a backup restores", Long: verifyHelp}
 	cmd.Flags().Func("since", "Verify only what restores from this `time` on need, such as 24h, 7d or "+
 		"2030-01-01T12:00:00Z", func(value string) (err error) {
 		o.since, err = timeparse.Time(value, time.Now())

@@ -1,8 +1,10 @@
 package diagnosis
 
 import (
+	"slices"
 	"time"
 
+	"sluice/server/config"
 	"sluice/server/features/diagnosis/rules"
 	"sluice/server/report"
 	"sluice/server/serving"
@@ -13,11 +15,24 @@ import (
 func (d *diagnosis) features() *report.Features {
 	f := &report.Features{
 		Shared: d.SharedSettings(), PeerURLMismatch: d.PeerURLMismatch(), Credentials: d.credentialStates(),
-		Refusing: serving.FactsOf(d.Member).Impairment(), Quotas: d.Quotas(),
+		Refusing: serving.FactsOf(d.Member).Impairment(), Quotas: d.Quotas(), Protections: protections(d.Config),
 	}
 	f.ExportFailing, f.LogDropping = d.telemetryLosses()
-	f.Traces, _ = d.TraceLoss.Report()
+	f.Traces, _ = d.TraceLoss().Report()
 	return f
+}
+
+func protections(c *config.Config) (on []string) {
+	for name, enabled := range map[string]bool{
+		"auto": c.InitialClusterState == "auto", "auto-repair": c.Bool("auto-repair"), "auto-defrag": c.Bool("auto-defrag"),
+		"backups": c.Text("backup-dir") != "", "archive": c.Text("archive-url") != "",
+	} {
+		if enabled {
+			on = append(on, name)
+		}
+	}
+	slices.Sort(on)
+	return on
 }
 
 // telemetryLosses reports whether spans or log lines were lost recently.

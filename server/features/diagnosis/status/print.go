@@ -26,7 +26,9 @@ func clusterText(c *report.Cluster) string {
 			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 		})
 		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
-		for _, section := range []string{latencyTable(members), quotaTable(c), tracesText(members, c.Findings)} {
+		for _, section := range []string{
+			protectionTable(members), latencyTable(members), quotaTable(c), tracesText(members, c.Findings),
+		} {
 			if section != "" {
 				sections = append(sections, section)
 			}
@@ -112,6 +114,27 @@ func databaseTable(members []report.Member) string {
 			name(m), rules.Bytes(store.Size), rules.Bytes(store.InUse), quota, share,
 			capacity.TimeLeft(), string(capacity.Compaction),
 		})
+	}
+	return text.Table(rows)
+}
+
+// protectionTable shows each member's last backup, and the protections that it has turned on. It is empty without any.
+func protectionTable(members []report.Member) string {
+	rows, some := [][]string{{"MEMBER", "LAST BACKUP", "PROTECTIONS"}}, false
+	for _, m := range members {
+		last, on := "", ""
+		if h := m.Health; h != nil && h.Backup != nil && h.Backup.Interval > 0 {
+			if last = "none"; h.Backup.Age != nil {
+				last = calls.Duration(max(math.Floor(*h.Backup.Age), 1)) + " ago"
+			}
+		}
+		if f := m.Current(); f != nil && f.Features != nil {
+			on = strings.Join(f.Features.Protections, " ")
+		}
+		rows, some = append(rows, []string{name(m), last, on}), some || last+on != ""
+	}
+	if !some {
+		return ""
 	}
 	return text.Table(rows)
 }

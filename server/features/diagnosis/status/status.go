@@ -32,6 +32,7 @@ if no member gives its history. It also reads a cluster of etcd members, as far 
   sluice status --data-dir /var/lib/etcd
   sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch
   sluice status --compare
+  sluice status --safe-to-stop m2 && systemctl restart sluice
   sluice status --since 2h
   sluice status --at 14:05`
 
@@ -39,6 +40,7 @@ type options struct {
 	adminclient.Flags
 	watch     bool
 	compare   bool
+	stopping  string    // --safe-to-stop
 	since, at time.Time // zero unless the history is asked for
 }
 
@@ -67,15 +69,22 @@ func Command() *cobra.Command {
 	fs.BoolVar(&o.compare, "compare", false, "also compare all members' data at one revision; this needs the root role")
 	fs.Func("since", "list the incidents and events since this `time`, such as 2h, 7d or 14:05", past(&o.since))
 	fs.Func("at", "show the status and the advice of the minute at this `time`, in the local zone", past(&o.at))
+	fs.Func("safe-to-stop", "wait up to 10 minutes until the cluster can spare the member with this `name` or ID; the "+
+		"exit status is then 0, even under an alarm", func(name string) error {
+		if o.stopping = name; name == "" {
+			return errors.New("want a member's name or ID")
+		}
+		return nil
+	})
 	o.Register(cmd)
 	return cmd
 }
 
 func (o *options) check(*cobra.Command, []string) error {
 	o.AllMembers = o.compare
-	modes := []bool{o.watch, o.compare, !o.since.IsZero(), !o.at.IsZero()}
+	modes := []bool{o.watch, o.compare, !o.since.IsZero(), !o.at.IsZero(), o.stopping != ""}
 	if len(slices.DeleteFunc(modes, func(given bool) bool { return !given })) > 1 {
-		return errors.New("give only one of --watch, --compare, --since and --at")
+		return errors.New("give only one of --watch, --compare, --since, --at and --safe-to-stop")
 	}
 	return nil
 }
@@ -89,6 +98,9 @@ func (o *options) run(ctx context.Context, stdout, stderr io.Writer) (healthy bo
 		return false, cmdline.UsageError{Err: err}
 	}
 	defer from.close()
+	if o.stopping != "" {
+		return true, o.awaitSafeStop(ctx, from, stdout, stderr)
+	}
 	return o.show(ctx, from, stdout)
 }
 
