@@ -23,5 +23,5 @@ func TestSearchFindsTheSpeedThatASlowDiskAllows(t *testing.T) {
 		t.Errorf("etcd does not carry its own traffic: %+v", fast.Run)
 	}
 	out := start(t, nil, append(search, "--slow-disk", "600ms", "--against", results)...).finish(0)
-	wantAll(t, out, "this traffic can grow not at all on sluice-", " times on etcd 3.7.4")
+	wantAll(t, out, "Even the recorded speed misses", " times on etcd 3.7.4")
 }

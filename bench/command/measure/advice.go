@@ -82,16 +82,16 @@ func adviceOf(runs []Run) (all []report.Advice) {
 func (t *target) printAdvice(w *term.Writer, runs []Run) {
 	all := adviceOf(runs)
 	for _, a := range all {
-		command, keep := a.Command, a.Keep
+		command, after := a.Command, a.Afterwards()
 		runsHere := tunes(a) && a.Steps == nil // then it needs this program's path
 		if runsHere {
-			a.Command, a.Keep = "", ""
+			a.Command, a.Keep, a.Undo = "", "", ""
 		}
 		w.Linef("\n%s", strings.TrimSuffix(a.Text(), "\n"))
 		if runsHere {
 			w.Linef("Run:")
 			w.Command(t.tuneCommand(command)...)
-			w.Linef("%s", keep)
+			w.Linef("%s", strings.TrimSuffix(after, "\n"))
 		}
 	}
 	if len(all) == 0 && len(runs[0].Members) > 0 {

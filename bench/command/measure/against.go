@@ -8,11 +8,34 @@ import (
 	"strings"
 	"time"
 
+	"sluice/bench/command/flags"
+	"sluice/bench/load/builtin"
 	"sluice/bench/report/term"
 	"sluice/internal/text"
 )
 
-const loadsDiffer = "Warning: the loads differ, which may explain the changes."
+// loadsDiffer returns a warning that names the parts in which the descriptions of two loads differ.
+func loadsDiffer(earlier, current string) string {
+	parts := func(load string) []string { return strings.Split(strings.ReplaceAll(load, "; ", ", "), ", ") }
+	only := func(load, other string) string {
+		own := slices.DeleteFunc(parts(load), func(part string) bool { return slices.Contains(parts(other), part) })
+		return cmp.Or(strings.Join(own, ", "), "nothing else")
+	}
+	return fmt.Sprintf("Warning: the loads differ, which may explain the changes. Before: %s. Now: %s.",
+		only(earlier, current), only(current, earlier))
+}
+
+// checkComparable refuses earlier results that have none of the workloads. before may be nil.
+func (o *options) checkComparable(before *StageResults) error {
+	if before == nil || slices.ContainsFunc(o.workloads, func(w builtin.Workload) bool {
+		_, found := before.counterpart(w.Name)
+		return found
+	}) {
+		return nil
+	}
+	return flags.Invalid(fmt.Errorf("--against: the results in %s are for another workload: %s", o.against,
+		text.Printable(before.Load)))
+}
 
 // printAgainstHeading names the earlier run with which the following tables compare the current one.
 func printAgainstHeading(w *term.Writer, began time.Time, earlier, current string) {
@@ -39,7 +62,7 @@ func (o *options) length() string {
 // caveats returns what a reader of a comparison must know: failed requests, restarts, and what was different.
 func (r *StageResults) caveats(before *StageResults) (lines []string) {
 	for _, is := range r.runs() {
-		was, ok := r.counterpart(before, is)
+		was, ok := before.counterpart(is.Workload)
 		if ok && was.Failed+is.Failed > 0 {
 			lines = append(lines, fmt.Sprintf("Failed requests of %s: %d before, %d now.", is.Workload, was.Failed, is.Failed))
 		}
@@ -79,13 +102,13 @@ func (r *StageResults) summarizeChanges(before *StageResults) []string {
 	}
 	lines := []string{describeChange(before.Run.Server, r.Run.Server)}
 	for _, is := range r.runs() {
-		if was, ok := r.counterpart(before, is); ok {
+		if was, ok := before.counterpart(is.Workload); ok && !r.searched() {
 			lines = append(lines, fmt.Sprintf("%s: throughput %s, p99 %s.",
 				is.Workload, term.Change(was.Rate, is.Rate), term.Change(was.P99, is.P99)))
 		}
 	}
 	if before.Load != r.Load {
-		lines = append(lines, loadsDiffer)
+		lines = append(lines, loadsDiffer(before.Load, r.Load))
 	}
 	return append(lines, r.caveats(before)...)
 }
@@ -109,5 +132,5 @@ func describeEarlier(earlier, current string) string {
 	if earlier == current {
 		return earlier
 	}
-	return earlier + ".\n" + loadsDiffer
+	return earlier + ".\n" + loadsDiffer(earlier, current)
 }

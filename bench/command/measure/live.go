@@ -42,6 +42,9 @@ func openLive(ctx context.Context, o *sweepOptions, w *term.Writer) (subject, er
 			if !tunable(c) {
 				return nil, fmt.Errorf("%s cannot change while a member runs; sweep it without --endpoints", c.Name)
 			}
+			if settings.MustLookup(c.Name).Guarded {
+				return nil, fmt.Errorf("a change of %s can raise an alarm or delete data; sweep it without --endpoints", c.Name)
+			}
 			names = append(names, c.Name)
 		}
 	}

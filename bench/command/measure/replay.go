@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"sluice/bench/command/flags"
@@ -48,6 +47,10 @@ type Replayed struct {
 	// Limit is the p99 in microseconds that a search has allowed, and Most the highest speed that met it, or 0.
 	Limit, Most float64 `json:",omitempty"`
 	Ceiling     string  `json:",omitempty"` // what ended the search, if no failed trial did
+	// Unsteady says that the search has seen one speed both fail and pass.
+	Unsteady bool `json:",omitempty"`
+	// Paced has the trials at the recorded speed, with which a search begins.
+	Paced []Paced `json:",omitempty"`
 }
 
 // registerSpeed adds the flags of a paced replay. The returned function validates them, after the shared flags.
@@ -128,11 +131,16 @@ func (o *options) meets(run Run) bool {
 
 // searchSpeed returns the fastest trial that has met the limit, or the one at the recorded pace if none has.
 func (t *target) searchSpeed(ctx context.Context, w builtin.Workload) (best Run, err error) {
-	passed, failed, ceiling := 0.0, math.Inf(1), ""
+	paced, err := t.tryRecordedPace(ctx, w)
+	if err != nil {
+		return best, fmt.Errorf("at the recorded speed: %w", err)
+	}
+	passed, failed, ceiling, unsteady := 0.0, math.Inf(1), "", false
 	for speed := max(1, twoDigits(firstOps/builtin.OpsPerSecond(t.replay.recording))); ; {
 		run, meets, err := t.try(ctx, w, speed)
 		if err == nil && !meets { // one slow sync should not decide
 			run, meets, err = t.try(ctx, w, speed)
+			unsteady = unsteady || meets
 		}
 		if err != nil {
 			return best, fmt.Errorf("at speed %g: %w", speed, err)
@@ -157,6 +165,7 @@ func (t *target) searchSpeed(ctx context.Context, w builtin.Workload) (best Run,
 		}
 		if ceiling != "" || speed == passed || speed == failed || failed <= speedResolution*passed {
 			best.Replay.Limit, best.Replay.Most, best.Replay.Ceiling = float64(t.replay.latency.Microseconds()), passed, ceiling
+			best.Replay.Unsteady, best.Replay.Paced = unsteady, paced
 			return best, nil
 		}
 	}
@@ -186,29 +195,6 @@ func twoDigits(n float64) float64 {
 	return rounded
 }
 
-// growth returns the result of a search in a sentence, or "" if there was none. before may be nil.
-func (r *StageResults) growth(before *StageResults) string {
-	clause := func(run Run) string {
-		server := text.Printable(cmp.Or(run.Server, "this server"))
-		switch {
-		case run.Replay.Most == 0:
-			return "not at all on " + server + ", which misses the limit at the recorded pace"
-		case run.Replay.Ceiling != "":
-			return fmt.Sprintf("at least %s times on %s (%s)", chart.Number(run.Replay.Most), server, run.Replay.Ceiling)
-		}
-		return fmt.Sprintf("%s times on %s", strconv.FormatFloat(run.Replay.Most, 'f', -1, 64), server)
-	}
-	if r.Run.Replay == nil || r.Run.Replay.Limit == 0 {
-		return ""
-	}
-	clauses := []string{clause(r.Run)}
-	if before != nil && before.Run.Replay != nil && before.Run.Replay.Limit == r.Run.Replay.Limit &&
-		before.Recorded.Equal(r.Recorded) {
-		clauses = append(clauses, clause(before.Run))
-	}
-	return fmt.Sprintf("With a p99 below %s, this traffic can grow %s.", span(r.Run.Replay.Limit), strings.Join(clauses, ", and "))
-}
-
 // replayTable compares a run with its recording, as far as the metrics allow.
 func replayTable(r *recording.Recording, run Run) term.Table {
 	t := term.Table{Head: []string{"per second", "recorded", "replayed", "ratio"}, Keys: 1}
@@ -231,6 +217,13 @@ func replayTable(r *recording.Recording, run Run) term.Table {
 func (r *StageResults) printReplay(w *term.Writer, recorded *recording.Recording, before *StageResults) {
 	w.Linef("")
 	w.Table(replayTable(recorded, r.Run))
+	if table, note := r.recordedPace(before); table.Rows != nil {
+		w.Linef("")
+		w.Table(table)
+		w.Linef("%s", note)
+	} else if before != nil && !r.searched() {
+		w.Linef("One run of each cannot tell a small change from noise. --speed max repeats the recorded speed, and can.")
+	}
 	if sentence := r.growth(before); sentence != "" {
 		w.Linef("\n%s", sentence)
 	}

@@ -158,11 +158,13 @@ func (r Run) printWaits(w *term.Writer, names map[string]string, n int) {
 
 // printChanges has one row for each workload that the earlier results have too.
 func (r *StageResults) printChanges(w *term.Writer, before *StageResults) {
-	r.printAgainstHeading(w, before)
+	if r.printAgainstHeading(w, before); r.searched() {
+		return
+	}
 	t := term.Table{Keys: 1, Head: []string{"change", "ops/s", "p50", "p99", "server CPU/op"}}
 	for _, is := range r.runs() {
 		row := []string{is.Workload, "not run"}
-		if was, ok := r.counterpart(before, is); ok {
+		if was, ok := before.counterpart(is.Workload); ok {
 			row = append(row[:1], term.Change(was.Rate, is.Rate), term.Change(was.P50, is.P50),
 				term.Change(was.P99, is.P99), term.Change(was.CPU, cmp.Or(is.CPU, math.NaN())))
 		}

@@ -130,6 +130,9 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 		return o.fleetCommand(ctx)
 	}
 	before, err := saved.Read[StageResults](o.against)
+	if err == nil {
+		err = o.checkComparable(before)
+	}
 	if err != nil {
 		return err
 	}
@@ -244,18 +247,20 @@ func (r *StageResults) printDetails(w *term.Writer, t *target, before *StageResu
 	t.printAdvice(w, r.runs())
 }
 
-// counterpart returns the earlier run of the same workload. Single runs are always compared.
-func (r *StageResults) counterpart(before *StageResults, is Run) (was Run, ok bool) {
-	earlier := before.runs()
-	earlier[0].Workload, _, _ = strings.Cut(before.Load, ",") // older files name it only there
-	i := slices.IndexFunc(earlier, func(was Run) bool { return was.Workload == is.Workload })
-	return earlier[max(i, 0)], i >= 0 || len(r.More)+len(before.More) == 0
+// counterpart returns the run of a workload.
+func (r *StageResults) counterpart(workload string) (run Run, found bool) {
+	runs := r.runs()
+	runs[0].Workload, _, _ = strings.Cut(r.Load, ",") // older files name it only there
+	i := slices.IndexFunc(runs, func(run Run) bool { return run.Workload == workload })
+	return runs[max(i, 0)], i >= 0
 }
 
 func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
-	r.printAgainstHeading(w, before)
+	if r.printAgainstHeading(w, before); r.searched() {
+		return
+	}
 	for _, is := range r.runs() {
-		if was, ok := r.counterpart(before, is); ok {
+		if was, ok := before.counterpart(is.Workload); ok {
 			w.Linef("")
 			w.Table(runsAgainst(was, is))
 		} else {

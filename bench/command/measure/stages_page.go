@@ -66,14 +66,18 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 	}
 	p.Verdict(page.Plain, cmp.Or(r.growth(before), strings.Join(results, "; ")), r.summarizeChanges(before))
 	t.drawAdvice(p, r.runs())
-	if before != nil {
+	if table, note := r.recordedPace(before); table.Rows != nil {
+		p.Section("At the recorded speed", note)
+		p.Table("Medians", table)
+	}
+	if before != nil && !r.searched() {
 		for _, run := range r.runs() {
 			r.drawAgainst(p, before, run)
 		}
 	}
 	length := page.Fact{Name: "Operations per workload", Value: strconv.Itoa(t.spec.Ops)}
 	if t.spec.Duration > 0 {
-		length = page.Fact{Name: "Time per workload", Value: t.spec.Duration.String()}
+		length = page.Fact{Name: "Time per workload", Value: t.length()}
 	}
 	t.describeRun(p, r.Began, length, page.Fact{Name: "Server", Value: r.Run.Server})
 	if recorded := t.replay.recording; recorded != nil {
@@ -135,14 +139,18 @@ func (r Run) draw(p *page.Page, unmetered error) {
 // drawAgainst puts a run beside the earlier one of its workload.
 func (r *StageResults) drawAgainst(p *page.Page, before *StageResults, is Run) {
 	title := is.Workload + " against " + before.Began.Format(dateLayout)
-	was, ok := r.counterpart(before, is)
+	was, ok := before.counterpart(is.Workload)
 	if !ok {
 		p.Section(title, "The earlier results have no such workload.")
 		return
 	}
 	flags := strings.Join(append([]string{""}, before.Flags...), " ") // they are meant to differ
-	p.Section(title, "Before: "+describeEarlier(before.Load+flags, r.Load+flags),
-		"Whiskers span the throughput of each fifth of a run. Separate runs can differ by more; a sweep measures that.")
+	notes := []string{"Before: " + describeEarlier(before.Load+flags, r.Load+flags)}
+	if len(was.Fifths)+len(is.Fifths) > 0 {
+		notes = append(notes,
+			"Whiskers span the throughput of each fifth of a run. Separate runs can differ by more; a sweep measures that.")
+	}
+	p.Section(title, notes...)
 	labels := []string{label(was.Server, "before"), label(is.Server, "now")}
 	compare := func(title string, was, is float64, format func(float64) string) page.Bars {
 		bars := beforeAndNow(title, was, is, format)

@@ -38,8 +38,9 @@ Measures throughput for several values of one or two settings, and says whether 
 
 type sweepOptions struct {
 	options
-	axes   []Axis
-	rounds int
+	axes    []Axis
+	rounds  int
+	latency time.Duration // the largest acceptable p99, or 0
 	// fleetProgress shows the progress of the current run of the fleet workload.
 	fleetProgress func(line string)
 }
@@ -85,6 +86,8 @@ func (o *sweepOptions) define(h host.Host) (*flags.Set, func(context.Context) er
 	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice, and is required with --endpoints "+
 		"(default "+defaultAxis+")", o.addAxis)
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of runs for each combination of values")
+	f.DurationVar(&o.latency, "latency", 0, "choose only among the values with a median `p99` up to this; in the watch "+
+		"workload, that of the events")
 	return f, finish
 }
 
@@ -119,6 +122,8 @@ func parseSweep(ctx context.Context, h host.Host, args []string) (*sweepOptions,
 		return nil, fmt.Errorf("%d combinations of values exceed the limit of %d", len(grid(o.axes)), pointsMax)
 	case o.rounds < 1:
 		return nil, errors.New("--rounds must be at least 1")
+	case o.latency < 0 || o.latency > 0 && o.fleet != nil:
+		return nil, errors.New("--latency must be positive, and does not apply to the fleet workload")
 	case len(o.workloads) > 1:
 		return nil, errors.New("a sweep runs a single workload")
 	}
@@ -168,6 +173,7 @@ func (o *sweepOptions) sweep(ctx context.Context, s subject, now, before *SweepR
 		return errors.Join(err, closeErr, w.Err(), now.failed())
 	}
 	v := newVerdict(now, s)
+	v.p99Max = float64(o.latency.Microseconds())
 	w.Linef("%s; medians of %s\n", now.Load, term.Count(o.rounds, "run"))
 	w.Table(v.table())
 	if before != nil {

@@ -19,6 +19,7 @@ type verdict struct {
 	measured []*Point // the points without an error, in the order of contrast
 	baseline int      // index into measured; negative if the baseline failed
 	contrast contrast
+	p99Max   float64 // --latency in microseconds, or 0
 }
 
 func newVerdict(r *SweepResults, s subject) verdict {
@@ -144,8 +145,14 @@ func (v verdict) conclude() (end conclusion) {
 		note("Changes in parentheses are within the noise, from %+.0f %% to %+.0f %%. More --rounds narrow it.",
 			100*(math.Exp(-c.margin)-1), 100*(math.Exp(c.margin)-1))
 	}
+	if v.p99Max > 0 {
+		end.result, end.command, end.gain = v.withinLatency(baseName, score)
+		return end
+	}
 	if v.results.Score == scoreWrites {
-		note("The result considers only the writers. What slows them can shorten the latency of events.")
+		note("The result considers only the writers. What slows them can shorten the latency of events; see --latency.")
+	} else if c.faster(best, v.baseline) && !v.results.ofFleet() {
+		note("The fastest value has a p99 of %s, and %s has %s.", span(v.p99(best)), baseName, span(v.p99(v.baseline)))
 	}
 	switch {
 	case c.faster(best, v.baseline):
@@ -163,4 +170,35 @@ func (v verdict) conclude() (end conclusion) {
 		end.result = "no difference beyond noise"
 	}
 	return end
+}
+
+// p99 returns a measured point's median p99 in microseconds. In the watch workload, it is that of the events.
+func (v verdict) p99(i int) float64 {
+	mid, _, _ := v.measured[i].median(func(r Run) float64 { return r.P99 })
+	return mid
+}
+
+// withinLatency chooses the fastest point that meets --latency. It keeps a baseline that meets it and is as fast.
+func (v verdict) withinLatency(baseName, score string) (result string, command []string, gain bool) {
+	best, lowest, c := -1, 0, v.contrast
+	for i := range v.measured {
+		if v.p99(i) <= v.p99Max && (best < 0 || c.means[i] > c.means[best]) {
+			best = i
+		}
+		if v.p99(i) < v.p99(lowest) {
+			lowest = i
+		}
+	}
+	switch limit := span(v.p99Max); {
+	case best < 0:
+		return fmt.Sprintf("no value has a p99 within %s. The lowest is %s, with %s.",
+			limit, span(v.p99(lowest)), v.results.name(*v.measured[lowest])), nil, false
+	case v.p99(v.baseline) <= v.p99Max && !c.faster(best, v.baseline):
+		return fmt.Sprintf("%s has a p99 within %s, and no such value beats it.", baseName, limit), nil, false
+	default:
+		return fmt.Sprintf("%s is the best value with a p99 within %s. Its p99 is %s, against %s for %s, and the %s "+
+				"changes by %+.0f %%. To use it, run:", v.results.name(*v.measured[best]), limit, span(v.p99(best)),
+				span(v.p99(v.baseline)), baseName, score, 100*(c.ratio(best, v.baseline)-1)),
+			v.subject.command(changes(v.results.Axes, *v.measured[best])), true
+	}
 }

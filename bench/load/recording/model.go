@@ -75,7 +75,8 @@ func (r Summary) recorded() []string {
 		server = text.Printable(r.Rates.Server)
 	}
 	scope := map[bool]string{true: "one prefix of "}[r.Partial]
-	lines := []string{fmt.Sprintf("Recorded: %s of %s%s at %s, with %d keys of %s, and %d writes of %s in %d revisions.",
+	lines := []string{fmt.Sprintf("Recorded: %s of %s%s at %s, with %d keys (%s in all), and %d writes (%s in all) "+
+		"in %d revisions.",
 		text.Duration(r.Length()), scope, server, r.Began.Format("2006-01-02 15:04 MST"), r.StoredKeys,
 		text.Bytes(r.StoredBytes), r.Events, text.Bytes(r.WrittenBytes), r.Revisions)}
 	if r.Short != "" {
