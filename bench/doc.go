@@ -7,7 +7,7 @@
 //	go run ./bench local            # three members on this machine
 //	go run ./bench --help           # every command
 //
-// docs/benchmarks.md has the workloads and the results. Every benchmark needs a quiet machine.
+// docs/benchmarks.md has the workloads, and docs/figures.md the results. Every benchmark needs a quiet machine.
 //
 // # Commands
 //

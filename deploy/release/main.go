@@ -13,7 +13,7 @@
 //  2. Set the version in server/config/parse.go and deploy/chart/Chart.yaml, and in the examples of docs/kubeadm.md and
 //     docs/monitoring.md.
 //  3. Give the changelog's section "Unreleased" that version, and check its upgrade notes.
-//  4. Retake the figures of docs/benchmarks.md and docs/capacity.md that have changed, and run .ci/pictures if a screen
+//  4. Retake the figures of docs/figures.md and docs/capacity.md that have changed, and run .ci/pictures if a screen
 //     has.
 //  5. Commit, and run ".ci/run release" until every job has passed. It takes several hours, and resumes.
 //  6. Find the cause of each failure in its table. One that does not recur can still be a fault of the product.

@@ -10,7 +10,7 @@ import (
 	"os"
 )
 
-// Limit is the largest size of a file, in MiB. docs/limits.md states the values.
+// Limit is the largest size of a file, in MiB. docs/capacity.md states the values.
 type Limit int64
 
 const (
