@@ -32,7 +32,8 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	url, commit := publishWorkingTree(t)
 
 	source, fromClone := t.TempDir(), t.TempDir()
-	install := strings.Replace(readmeCommand(t, "Install", "git clone URL "), "URL", url, 1)
+	install := readmeCommand(t, "Install", "export CGO_ENABLED") + "\n" +
+		strings.Replace(readmeCommand(t, "Install", "git clone URL "), "URL", url, 1)
 	run(t, source, append([]string{"GOBIN=" + fromClone}, buildEnviron...), "bash", "-c", install)
 	dist := buildRelease(t, onlyMatch(t, source, "*"), "-arch", runtime.GOARCH, "-deb=false")
 	fromArchive := installArchive(t, onlyMatch(t, dist, "sluice-"+config.Own+"-linux-"+runtime.GOARCH+".tar.gz"))

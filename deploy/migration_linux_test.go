@@ -5,6 +5,7 @@ package deploy
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,17 +16,29 @@ import (
 )
 
 // etcdUnit starts a member as Debian's etcd.service does, with the drop-in that systemd has loaded.
-func (c *supervised) etcdUnit(root string) (program string, settings []byte) {
-	program, settings = need.Oracle(c.t).Etcd, read(c.t, root+"/etc/default/etcd")
+func (c *supervised) etcdUnit(root string) unit {
+	u := unit{program: need.Oracle(c.t).Etcd}
+	own, variables := read(c.t, root+"/etc/default/etcd"), ""
 	dropIn, _ := os.ReadFile(root + "/var/loaded.conf") // there may be none
-	if strings.Contains(string(dropIn), "[Service]\nExecStart=\nExecStart=/usr/bin/sluice $DAEMON_ARGS\n") {
-		program = testkit.Sluice(c.t)
+	for line := range strings.Lines(string(dropIn)) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
+		case "Environment":
+			variables += strings.ReplaceAll(value, " ", "\n") + "\n"
+		case "UnsetEnvironment":
+			own = regexp.MustCompile(`(?m)^`+value+`=.*`).ReplaceAll(own, nil)
+		case "ExecStartPre":
+			must(c.t, exec.Command("sh", "-c", strings.TrimLeft(value, "-+")).Run())
+		case "ExecStart":
+			if flags, found := strings.CutPrefix(value, "/usr/bin/sluice $DAEMON_ARGS"); found {
+				u.program, u.flags = testkit.Sluice(c.t), flags
+			}
+		case "[Service]":
+		default:
+			c.t.Fatalf("the stand-in for systemd does not know %q", line)
+		}
 	}
-	for _, file := range regexp.MustCompile(`(?m)^EnvironmentFile=-(.*)`).FindAllSubmatch(dropIn, -1) {
-		more, _ := os.ReadFile(string(file[1])) // the minus sign makes it optional
-		settings = append(settings, more...)
-	}
-	return program, settings
+	u.settings = variables + string(own) // the unit's EnvironmentFile overrides Environment
+	return u
 }
 
 func startEtcdServices(t *testing.T) *supervised {
@@ -75,15 +88,16 @@ func TestMigrationPageLeadsFromEtcdToSluiceAndBack(t *testing.T) {
 	replay := c.run(c.home, endpoints+traffic+step("2. Record and replay", 1)[0])
 	wantText(t, "the replay", oneLine(replay), "this traffic can grow", " on sluice-", " on etcd 3.7.4")
 
-	// On a busy machine, a warning about a slow disk changes the status's exit code.
-	const compare = "sluice status --compare"
 	switching := step("3. Switch", 2)
-	onAll(switching[0] + strings.Replace(switching[1], compare, "{ "+compare+" || true; } | grep 'history agree'", 1))
-	onAll(step("4. Turn on the protections", 1)[0])
+	onAll(switching[0] + switching[1])
 	for i, root := range c.roots {
 		c.awaitPage(i, "/metrics", "\nsluice_build_info")
 		c.await(root, "ls /var/backups/etcd/*.db")
 	}
+	// On a busy machine, a warning about a slow disk changes the status's exit code.
+	compare := strings.TrimSpace(step("4. Check", 1)[0])
+	c.await(c.home, endpoints+"{ "+compare+" || true; } >status; cat status; grep 'history agree' status\n"+
+		"grep -c 'ago *auto auto-defrag auto-repair backups' status | grep -x 3")
 
 	onAll(step("5. Roll back", 1)[0])
 	wantText(t, "the last look", oneLine(c.await(c.home, endpoints+compare)), "only etcd's API", "on m1, m2 and m3")

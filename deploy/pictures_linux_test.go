@@ -70,23 +70,26 @@ func screenshotOfTheMonitor(t *testing.T) {
 	screenshot(t, "jaeger-monitor.webp", "1280,1400", 10*time.Second, proxy.URL+"/choose")
 }
 
-// takePictures takes the screenshots that belong to a command, with -pictures. Call it before the command, and the
-// returned function after it.
-func takePictures(t *testing.T, use, command string) (finish func()) {
-	var taking sync.WaitGroup
-	t.Cleanup(taking.Wait)
-	switch {
-	case *pictures == "":
-	case use == "Tune" && command == readmeCommand(t, use, "sluice bench"):
-		taking.Go(func() { screenshotOfThePage(t) })
-	case use == "Trace" && strings.HasPrefix(command, "etcdctl put"):
-		return func() {
-			wantSyncAfterTheResponse(t)
-			trace := jaegerPage + "/trace/" + greetingInJaeger(t) + "?uiEmbed=v0&uiTimelineHideMinimap=1"
-			screenshot(t, "jaeger-put.webp", "1280,1120", 3*time.Second, trace)
-		}
+// takePictureOfTheTrace shows the README's put in Jaeger, with -pictures. Call it after each command.
+func takePictureOfTheTrace(t *testing.T, use, command string) {
+	if *pictures == "" || use != "Trace" || !strings.HasPrefix(command, "etcdctl put") {
+		return
 	}
-	return taking.Wait
+	wantSyncAfterTheResponse(t)
+	trace := jaegerPage + "/trace/" + greetingInJaeger(t) + "?uiEmbed=v0&uiTimelineHideMinimap=1"
+	screenshot(t, "jaeger-put.webp", "1280,1120", 3*time.Second, trace)
+}
+
+// takePictureOfThePage loads three members for long enough to fill the page's charts, with -pictures.
+func (u *user) takePictureOfThePage() {
+	if *pictures == "" {
+		return
+	}
+	u.enter("sluice local --slow-disk 5ms")
+	var taking sync.WaitGroup
+	defer taking.Wait()
+	taking.Go(func() { screenshotOfThePage(u.t) })
+	u.enter("sluice bench --endpoints 127.0.0.1:2379 --workload put --size 30000 --clients 256 --keys 1000 --duration 20s")
 }
 
 // screenshotOfThePage saves the member's responses to the page's polls during the load, and gives them to Chromium

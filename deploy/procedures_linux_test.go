@@ -16,7 +16,8 @@ func TestChangesRestartOneMemberAtATime(t *testing.T) {
 			t.Parallel()
 			c, procedure := startSupervised(t), commandsUnder(t, "upgrading.md", deployment, 1)[0]
 			c.members[2].Kill()
-			c.on(0, "sleep() { exit 0; }\n"+procedure+"exit 1") // succeeds only if the procedure waits
+			const endWait = `sleep() { exit 0; }; sluice() { timeout 5 sluice "$@" && return; [ $? = 124 ]; exit; }`
+			c.on(0, endWait+"\n"+procedure+"exit 1") // succeeds only if the procedure waits
 			if len(c.restarted) > 0 {
 				t.Fatalf("restarted %v while a member was down", c.restarted)
 			}

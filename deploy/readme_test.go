@@ -65,7 +65,7 @@ func readmeCommand(t *testing.T, heading, part string) string {
 // The installation test runs whatever the README says. This test makes sure that it says enough.
 func TestReadmeShowsInstallationAndFourUses(t *testing.T) {
 	for heading, parts := range map[string][]string{
-		"Install":   {"git clone URL ", "go install", "export PATH="},
+		"Install":   {"export CGO_ENABLED=0", "git clone URL ", "go install", "export PATH="},
 		"Deploy":    {"sluice local", "etcdctl put", "sluice status"},
 		"Trace":     {"sluice local --jaeger", "--slow-disk m1=", "sluice status", "etcdctl put"},
 		"Tune":      {"--slow-disk", "sluice bench", "--advise", "--cluster"},

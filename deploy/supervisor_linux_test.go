@@ -50,14 +50,17 @@ type supervised struct {
 	roots     [3]string
 	members   [3]*process.Daemon
 	restarted []int
-	// unit returns the program of a machine, and the text of its environment files.
-	unit func(root string) (program string, settings []byte)
+	unit      func(root string) unit
 }
+
+// unit is what a machine starts. settings has the format of an environment file.
+type unit struct{ program, flags, settings string }
 
 func startSupervised(t *testing.T) *supervised {
 	needTools(t, "bash", "curl")
-	c := &supervised{site: newSite(t), unit: func(root string) (string, []byte) {
-		return testkit.Sluice(t), fmt.Append(nil, string(read(t, root+"/etc/sluice/sluice.env")), "\nETCD_DATA_DIR=", root, "/var/lib/sluice")
+	c := &supervised{site: newSite(t), unit: func(root string) unit {
+		file := string(read(t, root+"/etc/sluice/sluice.env"))
+		return unit{program: testkit.Sluice(t), settings: file + "\nETCD_DATA_DIR=" + root + "/var/lib/sluice"}
 	}}
 	settings := regexp.MustCompile(`(?m)^#(.*10\.0\.0\.1.*|.*=auto)`).
 		ReplaceAllString(string(read(t, "sluice.env")), "$1")
@@ -81,10 +84,10 @@ func (c *supervised) start(i int) {
 	root := c.roots[i]
 	log, err := os.Create(root + "/var/log/sluice")
 	must(c.t, err)
-	program, settings := c.unit(root)
-	d := process.Command(program, nil, c.metricsURL(i))
-	d.Under, d.Output = []string{"sh", "-c", `exec "$0"`}, log // drops the flags
-	d.Env = regexp.MustCompile(`(?m)^ETCD_.*`).FindAllString(string(settings), -1)
+	u := c.unit(root)
+	d := process.Command(u.program, nil, c.metricsURL(i))
+	d.Under, d.Output = []string{"sh", "-c", `exec "$0"` + u.flags}, log // drops the flags of process.Command
+	d.Env = regexp.MustCompile(`(?m)^ETCD_.*`).FindAllString(u.settings, -1)
 	d.Env = append(d.Env, "RUNTIME_DIRECTORY="+root)
 	c.t.Cleanup(func() {
 		d.Kill()

@@ -99,11 +99,12 @@ func TestReadmeUses(t *testing.T) {
 	steps := readmeSteps(t)
 	for _, use := range uses {
 		for _, step := range steps[use] {
-			taken := takePictures(t, use, step.command)
 			u.follow(step)
-			taken()
+			takePictureOfTheTrace(t, use, step.command)
 		}
 		switch use {
+		case "Tune":
+			u.takePictureOfThePage()
 		case "Deploy":
 			wantText(t, "the pipeline page", get("http://127.0.0.1:2379/pipeline"), "<html")
 		case "Trace":
@@ -137,6 +138,7 @@ type user struct {
 	home, temp  string
 	stopCluster func()
 	piped       bool   // an older README shows the output of a pipe, not of a terminal
+	members     int    // of the running sluice local
 	screen      string // all output so far
 	advice      string // the output of the previous command, if that asked for advice
 }
@@ -221,6 +223,9 @@ func (u *user) enter(line string) string {
 	t.Helper()
 	switch {
 	case strings.HasPrefix(line, "sluice local"):
+		if u.members = len(localPorts); strings.Contains(line, "--members 1") {
+			u.members = 1
+		}
 		return u.serve(line, "/pipeline")
 	case strings.Fields(line)[0] == "etcd":
 		return u.serve(line, "serving client traffic")
@@ -242,7 +247,7 @@ func (u *user) enter(line string) string {
 			t.Errorf("the benchmark changed the keys from %q to %.1000q", before, after)
 		}
 	case strings.Contains(line, "--cluster"):
-		wantText(t, "the result for each member", out, "m1", "m2", "m3")
+		wantText(t, "the result for each member", out, []string{"m1", "m2", "m3"}[:u.members]...)
 		u.wantSetting(line[strings.LastIndex(line, " ")+1:])
 	case out == "":
 		t.Error("the command printed nothing")
@@ -261,11 +266,13 @@ func (u *user) output(cmd *exec.Cmd) string {
 	return overwritten.ReplaceAllString(strings.ReplaceAll(string(out), "\r\n", "\n"), "")
 }
 
-// wantSetting checks that all three members have a setting, given as NAME=VALUE.
+var localPorts = []string{"2379", "12379", "22379"}
+
+// wantSetting checks that all members have a setting, given as NAME=VALUE.
 func (u *user) wantSetting(setting string) {
 	u.t.Helper()
 	name, value, _ := strings.Cut(setting, "=")
-	for _, port := range []string{"2379", "12379", "22379"} {
+	for _, port := range localPorts[:u.members] {
 		out := u.output(u.shell("sluice tune --endpoint 127.0.0.1:" + port + " " + name))
 		wantText(u.t, "the setting at port "+port, oneLine(out), "ORIGIN "+name+" "+value+" ")
 	}

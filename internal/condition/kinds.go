@@ -159,7 +159,8 @@ var table = []Spec{
 	},
 	{
 		Kind: Backup, Runbook: "backups-are-failing", Alerts: "SluiceBackupOverdue SluiceBackupFailing",
-		Meaning: "Three attempts in a row have failed, or none has succeeded in two intervals plus 15 minutes.",
+		Meaning: "Three attempts in a row have failed, none has succeeded in two intervals plus 15 minutes, or the last " +
+			"backup has been deleted.",
 	},
 	{
 		Kind: Archive, Runbook: "the-archive-needs-attention",

@@ -84,7 +84,7 @@
 //	go test ./tests/deterministic -run PacedJobs -pacer-seeds 10000
 //	go test ./tests/deterministic -run 'Safeguards|PlantedBugs' -mutants -v
 //
-// go test ./... runs 12 seeds, and -tags integration 600. A seed replays the same run on the same source:
+// go test ./... runs 12 seeds, -tags integration 200, and -tags long 600. A seed replays the same run on the same source:
 //
 //	go test ./tests/deterministic -run StaysSafe -seed 17 -seeds 1 -print-trace
 //

@@ -22,7 +22,8 @@ func TestPackageKeepsDataAcrossUpgradeAndPurge(t *testing.T) {
 		prints '/usr/bin/sluice (deleted)' readlink /proc/$pid/exe
 		prints no property NeedDaemonReload
 		prints enabled systemctl is-enabled sluice`)
-	m.step(t, "a restart completes the upgrade", unitRollout.commands(t)[0]+`
+	m.step(t, "a restart completes the upgrade", `
+		systemctl restart sluice
 		prints /usr/bin/sluice readlink "/proc/$(property MainPID)/exe"
 		prints $((1 << 30)) metric 127.0.0.1:2381 etcd_server_quota_backend_bytes
 		prints hello etcdctl get greeting --print-value-only`)

@@ -66,6 +66,7 @@ func TestPackageRunsTheProductionPageAndSurvivesAReboot(t *testing.T) {
 
 	for n := 3; n >= 1; n-- {
 		m.step(t, fmt.Sprint("change a setting of m", n), onMember(n, `
+			NAME=m1 IP=10.0.0.1
 			sed -i s/QUOTA_BACKEND_BYTES=.*/QUOTA_BACKEND_BYTES=1GiB/ /etc/sluice/sluice.env
 			`+unitRollout.commands(t)[0])+fmt.Sprintf(`
 			prints $((1 << 30)) metric https://10.0.0.%d:2381 etcd_server_quota_backend_bytes \

@@ -17,8 +17,9 @@ const defaultTimeout = 10 * time.Second
 
 // OrderHelp describes how Target chooses the member.
 const OrderHelp = `The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, ./default.etcd if it
-exists (even if its member is down), ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + `. A command that changes
-something refuses a directory that no flag names, if ETCDCTL_ENDPOINTS may lead to another cluster.`
+exists (even if its member is down), ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + `. If that choice falls on
+ETCD_DATA_DIR or ./default.etcd while ETCDCTL_ENDPOINTS may name another cluster, a command changes
+nothing: give --endpoints or --data-dir.`
 
 // Output is the format of a command's result.
 type Output string
