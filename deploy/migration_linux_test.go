@@ -97,9 +97,9 @@ func TestMigrationPageLeadsFromEtcdToSluiceAndBack(t *testing.T) {
 	// On a busy machine, a warning about a slow disk changes the status's exit code.
 	compare := strings.TrimSpace(step("4. Check", 1)[0])
 	c.await(c.home, endpoints+"{ "+compare+" || true; } >status; cat status; grep 'history agree' status\n"+
-		"grep -c 'ago *auto auto-defrag auto-repair backups' status | grep -x 3")
+		"grep -c 'ago *auto-defrag auto-join auto-repair backups' status | grep -x 3")
 
 	onAll(step("5. Roll back", 1)[0])
 	wantText(t, "the last look", oneLine(c.await(c.home, endpoints+compare)), "only etcd's API", "on m1, m2 and m3")
-	c.run(c.home, endpoints+"etcdctl get /app/m3 -w fields | grep '\"Version\" : [4-9]'")
+	c.run(c.home, endpoints+"etcdctl get /app/m3 -w fields | grep '\"Version\" : [3-9]'") // one put in each round
 }

@@ -25,6 +25,8 @@
 //   - workers has whatever runs beside the stages.
 //   - settings declares every setting, and changes the tunable ones.
 //   - backup has the backups and the archive. restore, doctor and dbcheck work on the files of a stopped member.
+//   - reconfig checks membership changes, shares parses the admission rules, and acts turns large deletions into events.
+//   - peercall calls the peers outside Raft, and address compares network addresses.
 //
 // # Adding a stage
 //

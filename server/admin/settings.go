@@ -26,7 +26,8 @@ const (
 const (
 	// ForParameter is a duration, after which the member undoes the changes.
 	ForParameter = "for"
-	// ConfirmParameter, if it is true, permits changes that raise an alarm, or delete backups or history.
+	// ConfirmParameter, if it is true, permits changes that raise an alarm, or delete backups or history. It
+	// also applies to a DELETE.
 	ConfirmParameter = "confirm"
 )
 
@@ -72,12 +73,32 @@ func (cfg Config) forget(w http.ResponseWriter, r *http.Request, by string) {
 			return
 		}
 	}
+	if err := cfg.checkForget(r, names); err != nil {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("without the saved value, the next start would use the configured one: %w", err))
+		return
+	}
 	if err := cfg.Forget(names); err != nil {
 		refuse(w, http.StatusInternalServerError, fmt.Errorf("forget the saved values: %w", err))
 		return
 	}
 	cfg.Logger.Info("saved settings forgotten", zap.Strings("settings", names), zap.String("by", by))
 	answer(w, http.StatusOK, Answer{Settings: cfg.described(cfg.Registry.List())})
+}
+
+// checkForget asks for the same confirmation as a change to the configured values would, because a restart makes that
+// change.
+func (cfg Config) checkForget(r *http.Request, names []string) error {
+	if r.URL.Query().Get(ConfirmParameter) == "true" {
+		return nil
+	}
+	var restart settings.Request
+	for _, v := range cfg.described(cfg.Registry.List()) {
+		spec, _ := settings.Lookup(v.Name)
+		if spec.Guarded && slices.Contains(names, v.Name) && v.Restart != nil && v.Restart.Origin == settings.FromSaved {
+			restart.Changes = append(restart.Changes, settings.Change{Name: v.Name, Value: v.Restart.Configured})
+		}
+	}
+	return cfg.Registry.Verify(restart)
 }
 
 // auditSettings notes in the audit log which settings a request concerns. An unknown name could be any text.

@@ -40,16 +40,17 @@ func (o *Outcome) fromOTEL(environ []string, c *Config) {
 	if len(env) == 0 {
 		return
 	}
+	if c.EnableTracing {
+		if name := o.otelDisabledBy(env); name != "" {
+			o.note(zap.WarnLevel, "distributed tracing is disabled by the environment", zap.String("name", name))
+			c.EnableTracing = false
+			c.Origins["enable-distributed-tracing"] = settings.FromEnvironment
+		}
+	}
 	if !c.EnableTracing { // sluice tune may turn it on, and then needs the collector
 		trial := c.clone()
 		new(Outcome).otelProtocol(env, trial)
 		c.Trace.Environment, c.Trace.Exporter = env, trial.Trace.Exporter
-		return
-	}
-	if name := o.otelDisabledBy(env); name != "" {
-		o.note(zap.WarnLevel, "distributed tracing is disabled by the environment", zap.String("name", name))
-		c.EnableTracing = false
-		c.Origins["enable-distributed-tracing"] = settings.FromEnvironment
 		return
 	}
 	c.Trace.Environment = env

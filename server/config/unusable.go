@@ -81,6 +81,16 @@ func (c *Config) applySwitches() {
 	}
 }
 
+// CheckSwitch returns an error if an ignored setting keeps the feature off that the named setting turns on.
+func (c *Config) CheckSwitch(name string) error {
+	for _, ignored := range c.Ignored {
+		if ignored.switchOff == name {
+			return fmt.Errorf("%s was unusable at the start; correct it and restart the member", ignored.Source)
+		}
+	}
+	return nil
+}
+
 // Tolerate ignores the variables and file keys of Sluice's own settings that make check fail, and adds them to
 // Ignored. It returns the error that remains, which has another cause, such as a flag. check is called with copies.
 func (c *Config) Tolerate(check func(*Config) error) error {

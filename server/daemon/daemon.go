@@ -97,6 +97,7 @@ type Daemon struct {
 	initialized bool // the data directory already had a WAL
 
 	peerMux  atomic.Pointer[http.ServeMux] // written by Start, read by the peer servers
+	stopping atomic.Bool                   // Stop has been called
 	failures chan error                    // holds the first listener failure
 	tasks    sync.WaitGroup
 	cancel   context.CancelFunc // ends the tasks of Serve
@@ -250,6 +251,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 		zap.Strings("advertise-client-urls", d.cfg.AdvertiseClientURLs.Strings()),
 	}
 	d.log.Info("closing etcd server", names...)
+	d.stopping.Store(true)
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	d.clients.Shutdown(ctx)
 	cancel()

@@ -104,6 +104,7 @@ type Built struct {
 	PeerURLMismatch func() string
 	Process         func() report.Process
 	SharedSettings  func() []report.SharedSetting
+	Stopping        func() bool // true from the start of a stop, while calls still finish
 }
 
 func (d *Daemon) attachFeatures() error {
@@ -131,7 +132,7 @@ func (d *Daemon) serveFeatures(pages *web.Config) {
 		Member: d.member, Services: d.clients, Transport: d.transport, Settings: d.settings, Tracer: d.tracer,
 		TraceLoss: d.export.loss, Ceilings: d.memory.Ceilings, CheckCaller: d.checkCaller,
 		Alarms: memberAdapter{d.member}.alarmMembers, Credentials: d.credentials.States, Memory: d.memoryUsage,
-		PeerURLMismatch: d.peerURLMismatch, Process: d.process, SharedSettings: d.sharedSettings,
+		PeerURLMismatch: d.peerURLMismatch, Process: d.process, SharedSettings: d.sharedSettings, Stopping: d.stopping.Load,
 	}
 	for _, h := range d.hooks {
 		if h.Serve != nil {

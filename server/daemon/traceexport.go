@@ -166,7 +166,8 @@ func (x *traceExport) state() (destination, error) {
 
 // settings binds the wanted destination. update follows a change, so that its values take effect together.
 func (x *traceExport) settings() []settings.Setting {
-	const addressSetting = "distributed-tracing-address"
+	const switchSetting, addressSetting = "enable-distributed-tracing", "distributed-tracing-address"
+	errUnusable := x.d.cfg.CheckSwitch(switchSetting) // the credentials could go out without TLS
 	wanted := func() destination { to, _ := x.state(); return to }
 	change := func(edit func()) func() {
 		return func() {
@@ -175,8 +176,13 @@ func (x *traceExport) settings() []settings.Setting {
 			edit()
 		}
 	}
-	enabled := settings.BindBool("enable-distributed-tracing", func() bool { return wanted().on },
-		func(on bool) (func(), error) { return change(func() { x.wanted.on = on }), nil })
+	enabled := settings.BindBool(switchSetting, func() bool { return wanted().on },
+		func(on bool) (apply func(), err error) {
+			if on {
+				err = errUnusable
+			}
+			return change(func() { x.wanted.on = on }), err
+		})
 	address := settings.BindText(addressSetting, func() string { return wanted().address },
 		func(text string) (apply func(), err error) {
 			if text != x.configured {

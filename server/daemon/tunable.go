@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"sluice/runtime/settings"
@@ -77,6 +78,10 @@ func (d *Daemon) retentionSetting() settings.Setting {
 	return settings.BindText("auto-compaction-retention", func() string { return current },
 		func(text string) (func(), error) {
 			retention, err := d.cfg.ParseRetention(text)
+			// If the mode changes later, a saved number of hours must not be read as a number of revisions.
+			if hours, _ := strconv.Atoi(text); hours > 0 && d.cfg.AutoCompactionMode != config.ModeRevision {
+				text += "h"
+			}
 			return func() {
 				d.member.SetCompactRetention(retention)
 				current = text

@@ -7,7 +7,7 @@ type Features struct {
 	Quotas      []PrefixQuota   `json:"quotas,omitempty"`
 	Shared      []SharedSetting `json:"shared,omitempty"`
 	Credentials []Credential    `json:"credentials,omitempty"`
-	// Protections lists which of auto, auto-repair, auto-defrag, backups and archive are on.
+	// Protections lists which of auto-join, auto-repair, auto-defrag, backups and archive are on.
 	Protections []string `json:"protections,omitempty"`
 	// Traces continues the member's name with the share of its traces that it has exported recently.
 	Traces string `json:"traces,omitempty"`
@@ -16,6 +16,7 @@ type Features struct {
 	ExportFailing   bool   `json:"export_failing,omitempty"` // the latest export of spans has failed, recently
 	LogDropping     bool   `json:"log_dropping,omitempty"`   // log lines were dropped recently
 	Refusing        string `json:"refusing,omitempty"`       // why the member refuses calls, such as "out of space"
+	Stopping        bool   `json:"stopping,omitempty"`       // it finishes its calls, and then exits
 }
 
 // SharedSetting is a setting that must be the same on all members.

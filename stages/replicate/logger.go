@@ -15,36 +15,16 @@ func (p raftPanic) Error() string { return "raft: " + p.text }
 // for word: tools wait for "became leader at term" and "elected leader". Lines below the level are not
 // formatted.
 type logger struct {
-	zap   *zap.SugaredLogger
-	debug bool
-	info  bool
+	zap *zap.SugaredLogger
 }
 
 func newLogger(l *zap.Logger) *logger {
-	core := l.Core()
-	return &logger{
-		zap:   l.WithOptions(zap.AddCallerSkip(1)).Sugar(),
-		debug: core.Enabled(zap.DebugLevel), info: core.Enabled(zap.InfoLevel),
-	}
+	return &logger{zap: l.WithOptions(zap.AddCallerSkip(1)).Sugar()}
 }
 
-func (l *logger) Debug(v ...any) {
-	if l.debug {
-		l.zap.Debug(v...)
-	}
-}
-
-func (l *logger) Debugf(format string, v ...any) {
-	if l.debug {
-		l.zap.Debugf(format, v...)
-	}
-}
-
-func (l *logger) Info(v ...any) {
-	if l.info {
-		l.zap.Info(v...)
-	}
-}
+func (l *logger) Debug(v ...any)                 { l.zap.Debug(v...) }
+func (l *logger) Debugf(format string, v ...any) { l.zap.Debugf(format, v...) }
+func (l *logger) Info(v ...any)                  { l.zap.Info(v...) }
 
 // staleAck is what raft says at every acknowledgement that a later one has overtaken: with asynchronous
 // storage writes that is daily business, several times per batch, not news.
@@ -55,9 +35,7 @@ func (l *logger) Infof(format string, v ...any) {
 		l.Debugf(format, v...)
 		return
 	}
-	if l.info {
-		l.zap.Infof(format, v...)
-	}
+	l.zap.Infof(format, v...)
 }
 
 func (l *logger) Warning(v ...any)                 { l.zap.Warn(v...) }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -119,6 +121,50 @@ func TestRetentionChangesWhileTheMemberRuns(t *testing.T) {
 	awaitBackups(func(n int) bool { return n == 1 })
 	testkit.AwaitLog(t, d, "completed auto periodic compaction")
 	w.run("sluice tune --data-dir " + d.Dir + " backup-keep=0 auto-compaction-retention=0")
+}
+
+func TestSavedRetentionsCannotTurnIntoShorterOnesUnnoticed(t *testing.T) {
+	t.Parallel()
+	d := testkit.StartMember(t, "--backup-dir="+t.TempDir(), "--backup-keep=1")
+	w, tune := newShell(t), "sluice tune --data-dir "+d.Dir
+	w.run(tune + " --save --yes backup-keep=0 auto-compaction-retention=24")
+	w.refused(tune+" --forget backup-keep", "deletes all but the newest 1 backups; add --yes")
+	w.run(tune+" --forget --yes backup-keep", "a restart sets backup-keep to 1")
+
+	check(t, d.Stop())
+	d.Extra = append(d.Extra, "--auto-compaction-mode=revision", "--auto-compaction-retention=100000")
+	check(t, d.Start(bounded(t)))
+	w.run(tune+" auto-compaction-retention", "auto-compaction-retention 100000")
+	w.run(tune + " --forget auto-compaction-retention")
+}
+
+func TestNoMemberCanStopWhileAnotherFinishesItsCalls(t *testing.T) {
+	t.Parallel()
+	w := newWorkstation(t, false, "--election-timeout=5000") // a stop waits for two of these, and 5 s
+	m3 := w.Members[2]
+	call, err := net.Dial("tcp", strings.TrimPrefix(m3.Client, "http://"))
+	check(t, err)
+	_, err = io.WriteString(call, "POST /v3/kv/range HTTP/1.1\r\nHost: m3\r\nContent-Length: 9\r\n\r\n{")
+	check(t, err)
+	w.run("sluice status --safe-to-stop m2")
+	stopped := make(chan error, 1)
+	go func() { stopped <- m3.Stop() }()
+	testkit.AwaitLog(t, m3, "closing etcd server")
+	w.refused("timeout 5 sluice status --endpoint "+w.client.Endpoints[0]+" --safe-to-stop m2", `m3 is "stopping"`)
+	check(t, errors.Join(call.Close(), <-stopped))
+}
+
+func TestTracingStaysOffWhileOneOfItsSettingsIsUnusable(t *testing.T) {
+	t.Parallel()
+	d := testkit.StartMember(t, "--trace-headers=secret=s")
+	w, enable := newShell(t), "sluice tune --data-dir "+d.Dir+" --save enable-distributed-tracing=true"
+	_, address := collectorAddress(t)
+	w.run(enable + " distributed-tracing-address=" + address)
+	check(t, d.Stop())
+	d.Env = append(d.Env, "ETCD_TRACE_TLS=yes")
+	check(t, d.Start(bounded(t)))
+	w.run("sluice tune --data-dir "+d.Dir+" enable-distributed-tracing", "enable-distributed-tracing false")
+	w.refused(enable, "ETCD_TRACE_TLS was unusable")
 }
 
 func TestABackupIsProvenAndItsDeletionIsNoticed(t *testing.T) {

@@ -196,8 +196,7 @@ func TestRoutineTasksFailNoCall(t *testing.T) {
 			w.await("etcdctl member add probe --learner --peer-urls http://"+need.Address(t), "added")
 			w.run("etcdctl member remove" + unstarted)
 			placeholders := strings.NewReplacer("JAEGER:4317", address, "BACKUP_DIR", "m1", "systemctl", "echo",
-				"etcdctl --endpoints MEMBER_URL", "ETCDCTL_ENDPOINTS="+w.client.Endpoints[0]+" etcdctl",
-				"NAME", "m4", "PEER_URL", "http://"+need.Address(t), " ID", unstarted)
+				"MEMBER_URL", w.client.Endpoints[0], "NAME", "m4", "PEER_URL", "http://"+need.Address(t), " ID", unstarted)
 			for heading, blocks := range page {
 				var commands []string
 				for _, b := range blocks {

@@ -81,7 +81,7 @@ func (o *options) execute(ctx context.Context, m *Member, p *plan, r *result) (e
 		}
 	}
 	if o.forget {
-		if list, err = m.forget(ctx, named); err != nil {
+		if list, err = m.forget(ctx, named, o.confirmed); err != nil {
 			return err
 		}
 	}

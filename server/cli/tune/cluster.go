@@ -149,8 +149,12 @@ func (m *Member) List(ctx context.Context) ([]settings.Value, error) {
 }
 
 // forget removes the saved values of the named settings, and returns all settings.
-func (m *Member) forget(ctx context.Context, names []string) ([]settings.Value, error) {
-	path := admin.Path + "?" + url.Values{admin.NameParameter: names}.Encode()
+func (m *Member) forget(ctx context.Context, names []string, confirmed bool) ([]settings.Value, error) {
+	query := url.Values{admin.NameParameter: names}
+	if confirmed {
+		query.Set(admin.ConfirmParameter, "true")
+	}
+	path := admin.Path + "?" + query.Encode()
 	response, err := adminclient.Send[admin.Answer](ctx, m.route, http.MethodDelete, path, nil)
 	if err != nil {
 		return nil, err

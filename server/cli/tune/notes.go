@@ -61,7 +61,8 @@ func restartNote(v settings.Value) string {
 	case r == nil, r.Value == v.Value && !isSaved(v):
 		return ""
 	case r.Value == v.Value:
-		return fmt.Sprintf("%s is saved; with --forget, a restart would set it to %s", v.Name, orNone(r.Configured))
+		return fmt.Sprintf("%s is saved. The configuration still says %s, which a new or replaced member would use",
+			v.Name, orNone(r.Configured))
 	case isSaved(v):
 		return fmt.Sprintf("a restart sets %s to the saved value, %s; use --save or --forget", v.Name, orNone(r.Value))
 	default:

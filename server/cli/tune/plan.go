@@ -79,7 +79,7 @@ func (o *options) planRules(p *plan) error {
 	p.values[rulesSetting] = shares.Format(list)
 	if current.Until != nil && o.lasts == 0 && p.values[rulesSetting] != current.Then {
 		return errors.New("the rules have a temporary change, which this would make permanent; add --for, " +
-			"or set all rules with " + rulesSetting + "=...")
+			"or set all rules with " + rulesSetting + "=RULES")
 	}
 	if reportsRestart(p.before) {
 		p.expected[rulesSetting] = current.Value

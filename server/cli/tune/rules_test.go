@@ -84,7 +84,7 @@ func TestASavedValueIsShownAndCanBeForgotten(t *testing.T) {
 	d := c.Members[0]
 	all := func(args ...string) []string { return append(args, "--cluster", "--endpoint", d.Client) }
 	const left = "a restart sets mailbox-watch to the saved value, 1;"
-	expect(t, all("--save", "mailbox-watch=1"), 0, "mailbox-watch is saved; with --forget, a restart would set it to 64")
+	expect(t, all("--save", "mailbox-watch=1"), 0, "mailbox-watch is saved. The configuration still says 64")
 	expect(t, all("mailbox-watch=default", "mailbox-apply=3"), 0, "m1 m2 m3: "+left)
 	expect(t, all(), 0, left, "a restart sets mailbox-apply to 8 (default)")
 	expect(t, []string{"--data-dir", d.Dir}, 0, left)

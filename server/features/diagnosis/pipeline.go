@@ -124,7 +124,7 @@ func (d *diagnosis) database() counters.Reading {
 	return counters.Reading{
 		Size: size, Quota: max(quota, 0), CompactRevision: view.KV.CompactRevision(),
 		LowVolume:      errorText(d.Member.LowSpace()),
-		AutoCompaction: d.Config.AutoCompactionRetention > 0 || d.Config.AutoCompactionMode == config.ModeQuota,
+		AutoCompaction: d.Member.CompactRetention() > 0 || d.Config.AutoCompactionMode == config.ModeQuota,
 	}
 }
 

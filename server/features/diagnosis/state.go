@@ -16,6 +16,7 @@ func (d *diagnosis) features() *report.Features {
 	f := &report.Features{
 		Shared: d.SharedSettings(), PeerURLMismatch: d.PeerURLMismatch(), Credentials: d.credentialStates(),
 		Refusing: serving.FactsOf(d.Member).Impairment(), Quotas: d.Quotas(), Protections: protections(d.Config),
+		Stopping: d.Stopping(),
 	}
 	f.ExportFailing, f.LogDropping = d.telemetryLosses()
 	f.Traces, _ = d.TraceLoss().Report()
@@ -24,8 +25,8 @@ func (d *diagnosis) features() *report.Features {
 
 func protections(c *config.Config) (on []string) {
 	for name, enabled := range map[string]bool{
-		"auto": c.InitialClusterState == "auto", "auto-repair": c.Bool("auto-repair"), "auto-defrag": c.Bool("auto-defrag"),
-		"backups": c.Text("backup-dir") != "", "archive": c.Text("archive-url") != "",
+		"auto-join": c.InitialClusterState == "auto", "auto-repair": c.Bool("auto-repair"),
+		"auto-defrag": c.Bool("auto-defrag"), "backups": c.Text("backup-dir") != "", "archive": c.Text("archive-url") != "",
 	} {
 		if enabled {
 			on = append(on, name)

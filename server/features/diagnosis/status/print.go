@@ -88,6 +88,8 @@ func state(m report.Member) string {
 		return string(m.Reach)
 	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == report.Late || m.Reach == report.Silent):
 		return "not responding"
+	case isStopping(m):
+		return "stopping"
 	case (h.State == "healthy" || h.State == "behind") &&
 		m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Refusing != "":
 		return m.Figures.Features.Refusing
@@ -96,6 +98,11 @@ func state(m report.Member) string {
 	default:
 		return h.State
 	}
+}
+
+func isStopping(m report.Member) bool {
+	f := m.Current()
+	return f != nil && f.Features != nil && f.Features.Stopping
 }
 
 func databaseTable(members []report.Member) string {

@@ -123,9 +123,9 @@ func troubleAmong(c *report.Cluster, voters []report.Member) string {
 	}
 	for _, m := range voters {
 		switch {
-		case m.Health != nil && m.Health.State == "unknown" && m.Current() == nil:
-			return name(m) + " does not report its state. If it runs etcd, its client URL must accept this command."
-		case m.Health == nil || m.Health.State != "healthy" || m.Current() == nil:
+		case m.Current() == nil && (state(m) == "unknown" || state(m) == "healthy"):
+			return name(m) + " has not reported how far it is. If it runs etcd, its client URL must accept this command."
+		case m.Health == nil || m.Health.State != "healthy" || m.Current() == nil || isStopping(m):
 			return fmt.Sprintf("the state of %s is %q.", name(m), state(m))
 		}
 	}

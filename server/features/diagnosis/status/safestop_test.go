@@ -45,9 +45,12 @@ func TestAMemberCanStopOnlyIfTheOtherVotersCarryTheCluster(t *testing.T) {
 		"the others' link":  {link("2", "3"), "no link"},
 		"a fence":           {func(c *report.Cluster) { c.Members[1].Health.State = "fenced" }, `m2 is "fenced"`},
 		"a lag":             {func(c *report.Cluster) { c.Members[2].Figures.Raft.Applied = 8 }, "m3 is catching up"},
-		"no leader":         {func(c *report.Cluster) { c.Leader = "" }, "no leader"},
-		"two voters":        {func(c *report.Cluster) { c.Members = c.Members[:2] }, "fewer than three voters"},
-		"another name":      {func(c *report.Cluster) { c.Members = c.Members[1:] }, `no member "m1"; it has m2, m3 and m4`},
+		"another stop": {
+			func(c *report.Cluster) { c.Members[2].Figures.Features = &report.Features{Stopping: true} }, `m3 is "stopping"`,
+		},
+		"no leader":    {func(c *report.Cluster) { c.Leader = "" }, "no leader"},
+		"two voters":   {func(c *report.Cluster) { c.Members = c.Members[:2] }, "fewer than three voters"},
+		"another name": {func(c *report.Cluster) { c.Members = c.Members[1:] }, `no member "m1"; it has m2, m3 and m4`},
 	} {
 		check, view := stopCheck{member: "m1"}, viewOf(9, 9, 9, 9)
 		c.edit(view)
