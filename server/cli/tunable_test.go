@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"os"
@@ -173,6 +174,8 @@ func TestRunningMemberMatchesTheTable(t *testing.T) {
 		for s := range settings.All() {
 			switch {
 			case !s.Tunable:
+			case s.Type == settings.Bool:
+				want[s.Name] = cmp.Or(s.Default, "false")
 			case !s.Type.Numeric():
 				want[s.Name] = s.Default
 			case origin == settings.FromDefault:

@@ -17,7 +17,7 @@ import (
 // them, so these tests check each assumption.
 
 // reviewedGRPC is the grpc-go release against which context.go was last checked.
-const reviewedGRPC = "1.85.1"
+const reviewedGRPC = "1.86.0"
 
 // A new release can add a context key, which no behavioural test would notice.
 func TestContextKeysWereReviewedForThisGRPC(t *testing.T) {
