@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	autoSeeds = flag.Uint64("auto-seeds", longtest.PickOfThree[uint64](10, 200, 600), "number of seeds for founding and joining")
+	autoSeeds = flag.Uint64("auto-seeds", longtest.PickForIntegration[uint64](10, 600), "number of seeds for founding and joining")
 	violation = flag.String("violation", "", "report only the violations that match this pattern")
 )
 
