@@ -32,6 +32,9 @@ func (c *Config) CheckTunable(name, text string) (err error) {
 	return err
 }
 
+// hoursMax is the largest number of hours that a time.Duration holds.
+const hoursMax = int64(math.MaxInt64 / time.Hour)
+
 // ParseRetention reads a new value of auto-compaction-retention in this member's mode. Unlike the flag, it takes no
 // duration for a number of revisions.
 func (c *Config) ParseRetention(text string) (time.Duration, error) {
@@ -40,7 +43,7 @@ func (c *Config) ParseRetention(text string) (time.Duration, error) {
 		if _, notCount := strconv.ParseUint(text, 10, 63); notCount != nil {
 			return 0, errors.New("want a number of revisions, because --auto-compaction-mode is revision")
 		}
-	} else if hours, _ := strconv.Atoi(text); err != nil || d < 0 || text == "" || hours > math.MaxInt64/int(time.Hour) {
+	} else if hours, _ := strconv.ParseInt(text, 10, 64); err != nil || d < 0 || text == "" || hours > hoursMax {
 		return 0, errors.New("want a duration such as 30m, or a number of hours")
 	}
 	return d, err
